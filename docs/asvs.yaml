@@ -128,7 +128,7 @@ V2.1.2:
   ru: Требования к согласованности полей и записей описаны в разделе [«Правила»](rules.md).
   en: "[Rules](rules.md) documents the consistency rules for fields and records."
   tests:
-    - unit/sync/test_rules.py::test_rules_are_cited_by_names_that_exist
+    - unit/sync/test_rules.py::test_cited_rules_match_documented_rules
 V2.1.3 V13.1.1:
   ru: Все лимиты и внешние адреса описаны в разделе [«Настройки»](configuration.md).
   en: "[Configuration](configuration.md) documents every limit and external address."
@@ -578,7 +578,7 @@ V11.4.3:
   ru: Записи журнала аудита связаны цепочкой хешей SHA-256.
   en: Journal entries form a SHA-256 hash chain.
   tests:
-    - unit/store/test_journal.py::test_a_changed_entry_is_found
+    - unit/store/test_journal.py::test_changed_entry_is_detected
 V11.4.4:
   ru: Ключи не формируются из паролей.
   en: No key is derived from a password.
@@ -814,8 +814,8 @@ V16.4.2:
     `medmost journal verify` detects changed, deleted and inserted journal entries. Third parties can run it
     too.
   tests:
-    - unit/store/test_journal.py::test_a_dropped_entry_is_found
-    - unit/store/test_journal.py::test_a_forged_checkpoint_is_found
+    - unit/store/test_journal.py::test_deleted_entry_is_detected
+    - unit/store/test_journal.py::test_forged_checkpoint_is_detected
     - unit/features/journal/test_journal_file.py::test_each_kind_of_tampering_is_reported
 V16.4.3:
   ru: >-

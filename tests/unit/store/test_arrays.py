@@ -1,4 +1,4 @@
-"""Columns packed at once are what the driver's own dumpers make of them, value by value."""
+"""Packing a whole column produces the same bytes as the driver's per-value dumpers."""
 
 from __future__ import annotations
 
@@ -25,17 +25,17 @@ KINDS: dict[str, tuple[st.SearchStrategy[Any], Callable[[Any], Any]]] = {
 
 @pytest.mark.parametrize("kind", KINDS)
 @given(data=st.data())
-def test_a_packed_column_is_the_drivers_own(kind: str, data: st.DataObject) -> None:
-    values, theirs = KINDS[kind]
+def test_packed_column_matches_driver_output(kind: str, data: st.DataObject) -> None:
+    values, wrap = KINDS[kind]
     column = data.draw(st.lists(st.none() | values, min_size=1, max_size=20).filter(any))
-    given_ = [None if value is None else theirs(value) for value in column]
-    assert packed(column, kind) == Transformer().get_dumper(given_, PyFormat.BINARY).dump(given_)
+    wrapped = [None if value is None else wrap(value) for value in column]
+    assert packed(column, kind) == Transformer().get_dumper(wrapped, PyFormat.BINARY).dump(wrapped)
 
 
-def test_long_values_keep_their_length() -> None:
+def test_long_values_retain_their_length() -> None:
     long = "ё" * 5000
     assert packed([long]) == Transformer().get_dumper([long], PyFormat.BINARY).dump([long])
 
 
-def test_words_of_an_enumeration_are_texts() -> None:
+def test_enum_members_are_packed_as_text() -> None:
     assert packed([WaitReason.TURN, "429"]) == packed(["turn", "429"])

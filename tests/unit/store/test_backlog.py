@@ -1,6 +1,4 @@
-"""What a link opens is read record by record;
-and a create that nobody has answered yet is still whose it was.
-"""
+"""Records are read individually after linking, and an unconfirmed create still identifies its patient."""
 
 from __future__ import annotations
 
@@ -18,8 +16,8 @@ MAPPINGS = load_mappings()
 ANNA = "7756410834123459"
 
 
-async def test_one_failed_read_costs_the_others_nothing(tmp_path: Path) -> None:
-    """Of two hundred calls one may fail every time: a link would open nothing as long as that lasts."""
+async def test_failed_read_does_not_block_other_records(tmp_path: Path) -> None:
+    """If one of 200 calls failed each time and aborted the rest, linking would never load any record."""
     example = {rule.name: rule.example for rule in MAPPINGS["result"].rule.fields}
     async with town(tmp_path) as here:
         for number in range(3):
@@ -33,13 +31,11 @@ async def test_one_failed_read_costs_the_others_nothing(tmp_path: Path) -> None:
         assert await here.states("result") == {"no_consent": 1, "behind": 2}
 
 
-def test_a_create_that_has_partly_been_seen_is_known_by_all_of_it() -> None:
-    """Its fields leave `fields` one by one as they show at the other side;
-    then both records may be deleted.
-    """
-    whole = {"policy_number": ANNA}
-    sent = Sent(op="create", fields={}, source=whole, doc={}, expected=-1, ref=None, key="k", origin="o")
+def test_partly_confirmed_create_is_identified_by_all_source_fields() -> None:
+    """Entries leave `fields` as they are confirmed, and both records may then be deleted."""
+    source = {"policy_number": ANNA}
+    sent = Sent(op="create", fields={}, source=source, doc={}, expected=-1, ref=None, key="k", origin="o")
     pair = Pair(
         id=1, kind="visit", gosuslugi=SideState(presence="gone", sent=sent), emias=SideState(presence="gone")
     )
-    assert identifying_fields(pair) == whole
+    assert identifying_fields(pair) == source

@@ -1,4 +1,4 @@
-"""What many deliveries waited for is over: they go on in parts, and others write between them."""
+"""Waiting deliveries are released in batches, so that other writes can run in between."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ DELIVERY = (
 )
 
 
-def enter(tx: Any) -> None:
+def insert_deliveries(tx: Any) -> None:
     tx.executemany(PAIR, [(number,) for number in range(1, MANY + 3)])
     tx.executemany(DELIVERY, [(number, "emias", "held_field") for number in range(1, MANY + 1)])
     tx.execute(DELIVERY, (MANY + 1, "gosuslugi", "held_field"))
@@ -34,9 +34,9 @@ def due(tx: Any) -> int:
     return deliveries.pending(tx)["due"]
 
 
-async def test_others_write_between_the_parts_and_a_restart_goes_on(tmp_path: Path) -> None:
+async def test_release_allows_interleaved_writes_and_survives_restart(tmp_path: Path) -> None:
     database = await SqliteDatabase(tmp_path / "state.db").open()
-    await database.write(enter)
+    await database.write(insert_deliveries)
     await database.write(lambda tx: wakeups.release(tx, "emias", ["held_field"]))
     assert await database.read(due) == wakeups.BATCH_SIZE
     await database.write(lambda tx: settings.set_setting(tx, "another", "write"))
@@ -49,26 +49,26 @@ async def test_others_write_between_the_parts_and_a_restart_goes_on(tmp_path: Pa
             steps += 1
         assert steps == 2
         assert await database.read(due) == MANY
-        left = await database.read(
+        remaining = await database.read(
             lambda tx: tx.execute("SELECT side, reason FROM delivery WHERE state = 'waiting'").fetchall()
         )
-        assert Counter(left) == {("gosuslugi", "held_field"): 1, ("emias", "stage"): 1}
+        assert Counter(remaining) == {("gosuslugi", "held_field"): 1, ("emias", "stage"): 1}
     finally:
         await database.close()
 
 
-async def test_part_that_is_rolled_back_is_done_again(tmp_path: Path) -> None:
+async def test_rolled_back_batch_is_repeated(tmp_path: Path) -> None:
     database = await SqliteDatabase(tmp_path / "state.db").open()
     try:
-        await database.write(enter)
+        await database.write(insert_deliveries)
         await database.write(lambda tx: wakeups.release(tx, "emias", ["held_field"]))
 
-        def cut_off(tx: Any) -> None:
+        def abort(tx: Any) -> None:
             wakeups.release_next_batch(tx)
             raise RuntimeError("cut off")
 
         with pytest.raises(RuntimeError):
-            await database.write(cut_off)
+            await database.write(abort)
         assert await database.read(due) == wakeups.BATCH_SIZE
         while await database.write(wakeups.release_next_batch):
             continue

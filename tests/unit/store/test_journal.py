@@ -1,4 +1,4 @@
-"""The journal: whoever changes, drops, adds, reorders or cuts is found."""
+"""Journal verification detects changed, deleted, inserted, reordered and truncated entries."""
 
 from __future__ import annotations
 
@@ -34,18 +34,18 @@ def empty(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def tx(empty: Path) -> Iterator[sqlite3.Connection]:
-    """Two writers' chains of six entries, signed half way and at the end."""
-    with closing(sqlite3.connect(empty)) as file, closing(sqlite3.connect(":memory:")) as made:
-        file.backup(made)
+    """Yield a journal with two chains of six entries, signed in the middle and at the end."""
+    with closing(sqlite3.connect(empty)) as file, closing(sqlite3.connect(":memory:")) as memory:
+        file.backup(memory)
         for number in range(6):
             for writer in WRITERS:
-                journal.append(made, writer, 1000.0 + number, {"act": "test", "number": number}, [number])
+                journal.append(memory, writer, 1000.0 + number, {"act": "test", "number": number}, [number])
             if number in (2, 5):
-                journal.checkpoint(made, CIPHER, 1000.0 + number)
-        yield made
+                journal.checkpoint(memory, CIPHER, 1000.0 + number)
+        yield memory
 
 
-def test_the_journal_of_a_released_state_verifies_under_a_new_key(tmp_path: Path) -> None:
+def test_journal_of_earlier_release_verifies_after_key_rotation(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
     older_state(path)
     with closing(sqlite3.connect(path)) as before, before:
@@ -73,16 +73,16 @@ VALUES = st.recursive(
 @given(st.dictionaries(st.text(), VALUES, max_size=4))
 @example({"at": 1_795_000_000.0, "seq": 3})
 @example({"я": 1, "\uffff": 1, "\U00010000": 2, "small": 1e-7})
-def test_entries_are_written_as_rfc_8785_asks(entry: dict[str, object]) -> None:
+def test_entries_are_serialized_according_to_rfc_8785(entry: dict[str, object]) -> None:
     assert journal._canonical(entry) == rfc8785.dumps(entry)
 
 
-def test_an_untouched_journal_verifies(tx: sqlite3.Connection) -> None:
+def test_unmodified_journal_verifies(tx: sqlite3.Connection) -> None:
     assert journal.verify(tx, CIPHER) == []
 
 
 def _rechain(tx: sqlite3.Connection, writer: str) -> None:
-    """What a forger without the key can do: every hash made to fit again."""
+    """Recompute every hash of a chain, which is possible without the key."""
     before = START
     for seq, entry in tx.execute(
         "SELECT seq, entry FROM journal WHERE writer = ? ORDER BY seq", (writer,)
@@ -93,11 +93,11 @@ def _rechain(tx: sqlite3.Connection, writer: str) -> None:
 
 @pytest.mark.parametrize("seq", range(1, 7))
 @pytest.mark.parametrize("forged", [False, True], ids=["plainly", "with hashes that fit"])
-def test_a_changed_entry_is_found(tx: sqlite3.Connection, seq: int, forged: bool) -> None:
-    told = json.loads(
+def test_changed_entry_is_detected(tx: sqlite3.Connection, seq: int, forged: bool) -> None:
+    stored = json.loads(
         tx.execute("SELECT entry FROM journal WHERE writer = 'main' AND seq = ?", (seq,)).fetchone()[0]
     )
-    changed = json.dumps(told | {"act": "other"}, sort_keys=True)
+    changed = json.dumps(stored | {"act": "other"}, sort_keys=True)
     tx.execute("UPDATE journal SET entry = ? WHERE writer = 'main' AND seq = ?", (changed, seq))
     if forged:
         _rechain(tx, "main")
@@ -106,7 +106,7 @@ def test_a_changed_entry_is_found(tx: sqlite3.Connection, seq: int, forged: bool
 
 @pytest.mark.parametrize("seq", range(1, 7))
 @pytest.mark.parametrize("forged", [False, True], ids=["plainly", "with the rest moved up"])
-def test_a_dropped_entry_is_found(tx: sqlite3.Connection, seq: int, forged: bool) -> None:
+def test_deleted_entry_is_detected(tx: sqlite3.Connection, seq: int, forged: bool) -> None:
     tx.execute("DELETE FROM journal WHERE writer = 'main' AND seq = ?", (seq,))
     if forged:
         for later in range(seq + 1, 7):
@@ -115,7 +115,7 @@ def test_a_dropped_entry_is_found(tx: sqlite3.Connection, seq: int, forged: bool
     assert journal.verify(tx, CIPHER)
 
 
-def test_an_inserted_entry_is_found(tx: sqlite3.Connection) -> None:
+def test_inserted_entry_is_detected(tx: sqlite3.Connection) -> None:
     for later in range(6, 2, -1):
         tx.execute("UPDATE journal SET seq = ? WHERE writer = 'main' AND seq = ?", (later + 1, later))
     tx.execute("INSERT INTO journal VALUES ('main', 3, 1002.5, '{\"act\":\"never\"}', X'00')")
@@ -124,7 +124,7 @@ def test_an_inserted_entry_is_found(tx: sqlite3.Connection) -> None:
 
 
 @pytest.mark.parametrize("seq", range(1, 6))
-def test_exchanged_entries_are_found(tx: sqlite3.Connection, seq: int) -> None:
+def test_swapped_entries_are_detected(tx: sqlite3.Connection, seq: int) -> None:
     for before, after in ((seq, 100), (seq + 1, seq), (100, seq + 1)):
         tx.execute("UPDATE journal SET seq = ? WHERE writer = 'main' AND seq = ?", (after, before))
     _rechain(tx, "main")
@@ -132,12 +132,12 @@ def test_exchanged_entries_are_found(tx: sqlite3.Connection, seq: int) -> None:
 
 
 @pytest.mark.parametrize("left", range(6))
-def test_a_cut_tail_is_found(tx: sqlite3.Connection, left: int) -> None:
+def test_truncation_is_detected(tx: sqlite3.Connection, left: int) -> None:
     tx.execute("DELETE FROM journal WHERE writer = 'main' AND seq > ?", (left,))
     assert journal.verify(tx, CIPHER)
 
 
-def test_a_writer_gone_altogether_is_found(tx: sqlite3.Connection) -> None:
+def test_deleted_chain_is_detected(tx: sqlite3.Connection) -> None:
     tx.execute("DELETE FROM journal WHERE writer = 'worker'")
     assert journal.verify(tx, CIPHER)
 
@@ -150,37 +150,37 @@ def test_a_writer_gone_altogether_is_found(tx: sqlite3.Connection) -> None:
     ],
     ids=["its signature", "its heads"],
 )
-def test_a_forged_checkpoint_is_found(
+def test_forged_checkpoint_is_detected(
     tx: sqlite3.Connection, forge: Callable[[sqlite3.Connection], object]
 ) -> None:
     forge(tx)
-    assert any("signature" in one.en for one in journal.verify(tx, CIPHER))
+    assert any("signature" in item.en for item in journal.verify(tx, CIPHER))
 
 
-def test_another_key_confirms_nothing(tx: sqlite3.Connection) -> None:
+def test_verification_fails_with_another_key(tx: sqlite3.Connection) -> None:
     assert len(journal.verify(tx, Cipher(bytes(32)))) == 2
 
 
-def test_a_pairs_story_is_told_in_order(tx: sqlite3.Connection) -> None:
-    assert [json.loads(one)["number"] for one in journal.story(tx, 4)] == [4, 4]
+def test_pair_history_is_returned_in_order(tx: sqlite3.Connection) -> None:
+    assert [json.loads(item)["number"] for item in journal.story(tx, 4)] == [4, 4]
     assert journal.story(tx, 99) == []
 
 
-# ---------------------------------------------------------------- what is forgotten in time
-def test_a_shortened_journal_verifies_and_goes_on(tx: sqlite3.Connection) -> None:
+# ---------------------------------------------------------------- retention
+def test_purged_journal_verifies_and_accepts_new_entries(tx: sqlite3.Connection) -> None:
     assert retention.forget_journal(tx, CIPHER, 1004.0) == 8
     assert retention.forget_checkpoints(tx, 1005.0, 1002.0) == 0
     assert journal.verify(tx, CIPHER) == []
     journal.append(tx, "main", 1006.0, {"act": "test"}, [])
     assert journal.verify(tx, CIPHER) == []
-    # the last of each stays: the next one is tied to it
+    # The last entry of each chain is retained because the next entry links to it.
     assert retention.forget_journal(tx, CIPHER, 9999.0) == 3
     journal.append(tx, "worker", 1007.0, {"act": "test"}, [])
     assert journal.verify(tx, CIPHER) == []
     assert journal.heads(tx).keys() == {"main", "worker"}
 
 
-def test_nobody_else_shortens_the_journal(tx: sqlite3.Connection) -> None:
+def test_unauthorized_purge_is_detected(tx: sqlite3.Connection) -> None:
     retention.forget_journal(tx, CIPHER, 1001.0)
     tx.execute("DELETE FROM journal WHERE seq = 2")
     assert journal.verify(tx, CIPHER)
@@ -189,7 +189,7 @@ def test_nobody_else_shortens_the_journal(tx: sqlite3.Connection) -> None:
     assert journal.verify(tx, CIPHER)
 
 
-def test_old_checkpoints_stand_an_hour_apart(tx: sqlite3.Connection) -> None:
+def test_old_checkpoints_are_thinned_to_one_per_hour(tx: sqlite3.Connection) -> None:
     month = 30 * 86400.0
     for minute in range(180):
         journal.checkpoint(tx, CIPHER, month + 60.0 * minute)

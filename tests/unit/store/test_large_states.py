@@ -1,6 +1,6 @@
-"""What a page of changes and a claim cost does not grow with the state.
+"""The cost of a page of changes or a claim does not grow with the size of the database.
 
-SQLite's own steps are counted: each row that a statement looks at costs some, whatever the machine is doing.
+The tests count SQLite virtual machine steps, which depend on the rows examined and not on system load.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from support.memory.app import Town, town
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields} | {"snils": None}
 KNOWN = 250
-"""So many changes in one pass that the safety stops count the records known."""
+"""Enough changes in one polling cycle that the safety stops have to count the known records."""
 CLAIMED = 16
 NUMBERS = (
     "WITH RECURSIVE numbers(number) AS (SELECT 1 UNION ALL SELECT number + 1 FROM numbers WHERE number < ?)"
@@ -33,10 +33,10 @@ NUMBERS = (
 
 
 class Steps:
-    """Counts the steps of SQLite's machine in everything that the state's writer does."""
+    """A counter of the SQLite virtual machine steps on the writer connection."""
 
     def __init__(self, here: Town) -> None:
-        self.taken, writer = 0, here.database._writer  # type: ignore[attr-defined]  # a file's own connection
+        self.taken, writer = 0, here.database._writer  # type: ignore[attr-defined]  # SQLite only
         writer.set_progress_handler(self._count, 10)
 
     def _count(self) -> None:
@@ -60,7 +60,7 @@ async def known_policies(here: Town) -> list[str]:
 
 
 def copy_pairs(connection: sqlite3.Connection, number: int) -> None:
-    """Adds records that nobody asks for: copies with ids, names and keys of their own."""
+    """Add unrelated pairs by copying the existing ones with new IDs and keys."""
     names = [row[1] for row in connection.execute("PRAGMA table_info(pair)")]
     own = {
         "id": "id + number * 1000", "key_index": "randomblob(32)", "patient_index": "randomblob(32)",
@@ -77,11 +77,11 @@ def copy_pairs(connection: sqlite3.Connection, number: int) -> None:
 
 
 Count = Callable[[Callable[[], Awaitable[Any]]], Awaitable[int]]
-"""Does some work, and returns what it has cost."""
+"""A function that runs some work and returns its cost."""
 
 
 async def cost_of_passes(here: Town, refs: list[str], count: Count) -> dict[str, int]:
-    """Counts for passes that find no changes, changed records and a new one, and for the deliveries."""
+    """Measure polling with no changes, changed records and a new record, and measure the deliveries."""
     found = {"unchanged": await count(lambda: here.engine.poll_once(["policy"]))}
     for number, ref in enumerate(refs):
         here.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
@@ -93,14 +93,14 @@ async def cost_of_passes(here: Town, refs: list[str], count: Count) -> dict[str,
     return found | {"new": await count(lambda: here.engine.poll_once(["policy"]))}
 
 
-async def test_a_record_costs_the_same_in_a_state_of_any_size(tmp_path: Path) -> None:
+async def test_record_cost_is_independent_of_database_size(tmp_path: Path) -> None:
     costs = []
     for copies in (0, 20_000):
         (folder := tmp_path / str(copies)).mkdir()
         async with town(folder) as here:
             refs = await known_policies(here)
             if copies:
-                await here.database.write(lambda tx: copy_pairs(tx, copies))  # noqa: B023  # done at once
+                await here.database.write(lambda tx: copy_pairs(tx, copies))  # noqa: B023  # runs immediately
             costs.append(await cost_of_passes(here, refs, Steps(here).of))
     small, large = costs
     assert {what: round(large[what] / small[what], 1) for what in small} == dict.fromkeys(small, 1.0)
@@ -116,7 +116,7 @@ async def test_a_record_costs_the_same_in_a_state_of_any_size(tmp_path: Path) ->
         lambda tx: bound_refs(tx, "policy", 0, 10)[0],
     ],
 )
-async def test_a_page_of_a_list_costs_the_same_however_long_the_list_is(tmp_path: Path, page: Any) -> None:
+async def test_page_cost_is_independent_of_list_length(tmp_path: Path, page: Any) -> None:
     async with town(tmp_path) as here:
         await known_policies(here)
         steps = Steps(here)
@@ -129,9 +129,9 @@ async def test_a_page_of_a_list_costs_the_same_however_long_the_list_is(tmp_path
 
 # ---------------------------------------------------------------- claims
 async def steps_of_claim(folder: Path, waiting: int, held: bool) -> tuple[int, list[int]]:
-    """Counts for a claim beside so many further due deliveries; also returns the pairs that it takes.
+    """Return the cost of a claim with `waiting` extra due deliveries, and the pairs that it decrypts.
 
-    `held`: a safety stop holds all of them, and people have let the last few pass.
+    If `held` is set, a safety stop holds all deliveries and only the last ones are approved.
     """
     folder.mkdir()
     async with town(folder) as here:
@@ -153,7 +153,7 @@ async def steps_of_claim(folder: Path, waiting: int, held: bool) -> tuple[int, l
 
         await here.database.write(crowd)
         every = await here.database.read(lambda tx: tx.execute("SELECT id FROM pair").fetchall())
-        here.context.behind.take(id_ for (id_,) in every)  # as after a restart: nothing is in memory
+        here.context.behind.take(id_ for (id_,) in every)  # empty the cache, as after a restart
         steps, opened = Steps(here), list[int]()
         open_body = Cipher.open
 
@@ -170,7 +170,7 @@ async def steps_of_claim(folder: Path, waiting: int, held: bool) -> tuple[int, l
 
 
 @pytest.mark.parametrize("held", [False, True])
-async def test_a_claim_reads_and_opens_only_what_it_takes(tmp_path: Path, held: bool) -> None:
+async def test_claim_reads_and_decrypts_only_claimed_pairs(tmp_path: Path, held: bool) -> None:
     few, _ = await steps_of_claim(tmp_path / "few", 1, held)
     many, opened = await steps_of_claim(tmp_path / "many", 100_000, held)
     assert len(opened) == CLAIMED
@@ -189,9 +189,7 @@ async def test_a_claim_reads_and_opens_only_what_it_takes(tmp_path: Path, held: 
         lambda tx: broker_marks.claim_pairs(tx, "emias", [1, 2], until=20.0),
     ],
 )
-async def test_a_look_at_few_deliveries_costs_the_same_beside_any_backlog(
-    tmp_path: Path, look: Any, state: str
-) -> None:
+async def test_delivery_query_cost_is_independent_of_backlog(tmp_path: Path, look: Any, state: str) -> None:
     def add(tx: Transaction, number: int) -> None:
         names = "pair, side, kind, rank, state, token, not_before, attempts, first_at, reason, correlation"
         rows = f"number + {number}, 'emias', 'policy', 1, '{state}', 0, 11.0, 0, 1.0, '', ''"

@@ -1,4 +1,4 @@
-"""A pair that is behind is kept as it was saved last, and believed only while the state agrees."""
+"""An out-of-date pair is cached as last saved, and the cache is used only while the database matches."""
 
 from __future__ import annotations
 
@@ -28,19 +28,19 @@ def loaded(work: UnitOfWork, row: PairRow) -> PairRow:
     return work.rows[row.pair.id]
 
 
-def test_a_pair_that_is_behind_is_not_opened_again(work: UnitOfWork) -> None:
+def test_outdated_pair_is_not_decrypted_again(work: UnitOfWork) -> None:
     row = left_behind(work)
     assert loaded(next_work(work), row) is row
-    assert loaded(next_work(work), row) is not row, "two units of work would change one pair"
+    assert loaded(next_work(work), row) is not row, "two units of work must not share a pair"
 
 
-def test_a_pair_that_is_level_is_read_from_the_state(work: UnitOfWork) -> None:
+def test_pair_in_sync_is_read_from_database(work: UnitOfWork) -> None:
     row = level(work)
     work.commit()
     assert loaded(next_work(work), row) is not row
 
 
-def test_what_was_taken_back_is_not_believed(work: UnitOfWork) -> None:
+def test_rolled_back_change_is_not_served_from_cache(work: UnitOfWork) -> None:
     row = left_behind(work)
     work.tx.execute("SAVEPOINT attempt")
     second = next_work(work)
@@ -53,7 +53,7 @@ def test_what_was_taken_back_is_not_believed(work: UnitOfWork) -> None:
     assert found["phone"] == "+79990000001"
 
 
-def test_the_latest_pairs_are_kept(work: UnitOfWork) -> None:
+def test_cache_retains_most_recent_pairs(work: UnitOfWork) -> None:
     behind, row = PendingPairCache(), left_behind(work)
     many = [PairRow(type(row.pair)(id=id_, kind="policy"), behind="G") for id_ in range(behind.MAX_SIZE + 2)]
     behind.keep(many)

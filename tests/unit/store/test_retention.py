@@ -1,4 +1,4 @@
-"""What the dry run of retention announces is what the cleaning takes away."""
+"""The retention dry run reports exactly the rows that housekeeping deletes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Always(Leadership):
         return True
 
 
-async def test_what_is_announced_goes_and_nothing_else(tmp_path: Path) -> None:
+async def test_only_reported_rows_are_deleted(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         cipher, now, keep = here.context.cipher, here.context.clock.now(), here.context.keep
         days = {name: int(getattr(keep, name)) for name in ("journal", "decided", "proposals", "judged")}
@@ -29,11 +29,11 @@ async def test_what_is_announced_goes_and_nothing_else(tmp_path: Path) -> None:
                 at = now - age * DAY
                 tx.execute("INSERT INTO inbox (side, id, at) VALUES ('emias', ?, ?)", (str(age), at))
                 for state in ("proposed", "done"):
-                    one = Bulk(
+                    item = Bulk(
                         act="dead.retry", state=state, number=1, proposed_by="anna", proposed_at=at,
                         items=["1.emias"], how={}, sums={},
                     )  # fmt: skip
-                    bulk_proposals.propose(tx, cipher, one)
+                    bulk_proposals.propose(tx, cipher, item)
                     tx.execute(
                         "UPDATE bulk SET decided_at = ? WHERE state = 'done' AND decided_at IS NULL", (at,)
                     )
@@ -41,12 +41,12 @@ async def test_what_is_announced_goes_and_nothing_else(tmp_path: Path) -> None:
         await here.database.write(fill)
 
         def review(tx: Any) -> dict[str, tuple[int, int]]:
-            return {one.name: (one.rows, one.over) for one in retention.review(tx, days, now)}
+            return {item.name: (item.rows, item.over) for item in retention.review(tx, days, now)}
 
         before = await here.database.read(review)
-        assert set(before) == {one.name for one in retention.CLASSES}
+        assert set(before) == {item.name for item in retention.CLASSES}
         assert (before["webhook_ids"], before["ended_proposals"]) == ((5, 3), (10, 1))
-        assert await here.database.read(review) == before  # looking takes nothing away
+        assert await here.database.read(review) == before  # a dry run deletes nothing
         await run_housekeeping(here.context, here.database, Always())
         after = await here.database.read(review)
         assert (after["webhook_ids"], after["ended_proposals"]) == ((2, 0), (9, 0))
@@ -54,7 +54,7 @@ async def test_what_is_announced_goes_and_nothing_else(tmp_path: Path) -> None:
         assert (await here.database.read(review))["ended_proposals"] == (9, 1)
 
 
-async def test_files_of_registered_documents_are_kept_for_25_years(tmp_path: Path) -> None:
+async def test_registered_document_files_are_retained_for_25_years(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         now = here.context.clock.now()
         known = [
@@ -73,5 +73,5 @@ async def test_files_of_registered_documents_are_kept_for_25_years(tmp_path: Pat
         await here.database.write(fill)
         await run_housekeeping(here.context, here.database, Always())
         query = "SELECT uid FROM document ORDER BY uid"
-        left = await here.database.read(lambda tx: tx.execute(query).fetchall())
-        assert [int(uid) for (uid,) in left] == [0, 2, 4, 5]
+        remaining = await here.database.read(lambda tx: tx.execute(query).fetchall())
+        assert [int(uid) for (uid,) in remaining] == [0, 2, 4, 5]

@@ -1,4 +1,4 @@
-"""Who finds a state locked is told why."""
+"""The error for a locked database explains why it is locked."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ from medmost.domain.errors import Fatal
 from medmost.store.backends.sqlite_lock import UPDATES, StateLock, updating
 
 
-def refusal(state: Path) -> str:
-    with pytest.raises(Fatal, match="MM-STATE-BUSY") as refused:
+def lock_error(state: Path) -> str:
+    with pytest.raises(Fatal, match="MM-STATE-BUSY") as raised:
         StateLock(state).take()
-    return refused.value.en
+    return raised.value.en
 
 
-def test_update_of_a_large_state_is_named_to_others(tmp_path: Path) -> None:
+def test_error_reports_upgrade_in_progress(tmp_path: Path) -> None:
     state = tmp_path / "state.db"
     lock = StateLock(state)
     lock.take()
     with updating(state):
-        assert "updating this state" in refusal(state)
-    assert "stop it or talk to it" in refusal(state)
+        assert "updating this state" in lock_error(state)
+    assert "stop it or talk to it" in lock_error(state)
     lock.release()
     StateLock(state).take()
 
 
-def test_word_of_a_killed_update_does_not_stay(tmp_path: Path) -> None:
+def test_marker_of_killed_upgrade_is_cleared(tmp_path: Path) -> None:
     state = tmp_path / "state.db"
     (tmp_path / "state.db.lock").write_bytes(UPDATES)
     lock = StateLock(state)
     lock.take()
-    assert "stop it or talk to it" in refusal(state)
+    assert "stop it or talk to it" in lock_error(state)
     lock.release()

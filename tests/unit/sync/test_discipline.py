@@ -1,5 +1,7 @@
-"""How deliveries behave: one at a time per record and side, parents first, three days of patience
-(rule: one-request-at-a-time)."""
+"""Deliveries run one at a time per record and side, parents first, and for at most three days.
+
+See rule: one-request-at-a-time.
+"""
 
 from __future__ import annotations
 
@@ -33,28 +35,26 @@ async def rows(here: Town) -> list[tuple[str, str]]:
 
 
 async def test_one_write_per_record_and_side(tmp_path: Path) -> None:
-    """Many edits of few records, answers that are slow or lost:
-    no two writes of one record are ever on the wire.
-    """
+    """Two writes of one record are never in flight, despite frequent edits and slow or lost responses."""
     async with town(tmp_path) as here:
         refs = [here.emias.put("policy", policy(number)) for number in range(5)]
         await here.settles()
-        flying: Counter[str] = Counter()
-        most: Counter[str] = Counter()
-        plain = here.gosuslugi.write
+        in_flight: Counter[str] = Counter()
+        peak: Counter[str] = Counter()
+        original = here.gosuslugi.write
 
         async def slow(write: Write) -> Any:
             name = str(write.ref)
-            flying[name] += 1
-            most[name] = max(most[name], flying[name])
+            in_flight[name] += 1
+            peak[name] = max(peak[name], in_flight[name])
             try:
                 for _ in range(20):
                     await asyncio.sleep(0)
-                return await plain(write)
+                return await original(write)
             finally:
-                flying[name] -= 1
+                in_flight[name] -= 1
 
-        here.gosuslugi.write = slow  # type: ignore[method-assign]  # the same call, only slower
+        here.gosuslugi.write = slow  # type: ignore[method-assign]  # same signature, with a delay
         deliverer = here.engine.deliverers[G]
         for turn in range(12):
             for ref in refs:
@@ -63,11 +63,11 @@ async def test_one_write_per_record_and_side(tmp_path: Path) -> None:
             await here.engine.poll_once()
             await deliverer._run_once()
         await deliverer.drain()
-        assert len(most) == 5
-        assert set(most.values()) == {1}
+        assert len(peak) == 5
+        assert set(peak.values()) == {1}
 
 
-async def test_children_wake_when_their_parent_lands(tmp_path: Path) -> None:
+async def test_children_resume_when_parent_is_created(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         example = {rule.name: rule.example for rule in MAPPINGS["organization"].rule.fields}
         child = example | {"oid": "1.2.643.5.1.13.13.12.2.77.9999.0.1", "parent_oid": example["oid"]}
@@ -85,12 +85,12 @@ async def test_children_wake_when_their_parent_lands(tmp_path: Path) -> None:
         deliverer = here.engine.deliverers[G]
         await deliverer.run_until_idle(0.1)
         states = await rows(here)
-        assert here.gosuslugi.calls["write"] < 8  # waiting is waiting: nobody asks again and again
+        assert here.gosuslugi.calls["write"] < 8  # no busy retries while waiting
         assert [reason.partition(":")[0] for _, reason in states] == ["parent", "parent"]
         assert states[0][1].startswith("parent:")
         known.add(example["oid"])
 
-        async def lands() -> None:
+        async def wait_for_parent() -> None:
             while example["oid"] not in [here.gosuslugi.doc("organization", ref)[oid] for ref in refs()]:
                 await deliverer.run_until_idle(0.1)
 
@@ -98,14 +98,14 @@ async def test_children_wake_when_their_parent_lands(tmp_path: Path) -> None:
             return here.gosuslugi.refs("organization")
 
         async with asyncio.timeout(20):
-            await lands()
+            await wait_for_parent()
             known.add("head")
             while await here.states("organization") != {"level": 2}:
                 await deliverer.run_until_idle(0.1)
 
 
-async def test_children_of_a_refused_parent_wait_for_it(tmp_path: Path) -> None:
-    """Who mends the parent has mended them all: none of them was refused for good meanwhile."""
+async def test_children_of_rejected_parent_wait_for_it(tmp_path: Path) -> None:
+    """Fixing the parent unblocks its children, because none of them is rejected permanently."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         example = {rule.name: rule.example for rule in MAPPINGS["organization"].rule.fields}
@@ -136,7 +136,7 @@ async def test_children_of_a_refused_parent_wait_for_it(tmp_path: Path) -> None:
         assert await here.states("organization") == {"level": 2}
 
 
-async def test_three_days_of_waiting_end_with_a_person(tmp_path: Path) -> None:
+async def test_delivery_needs_manual_retry_after_three_days(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         for number in range(2):
@@ -172,10 +172,8 @@ async def test_three_days_of_waiting_end_with_a_person(tmp_path: Path) -> None:
         assert (await here.database.read(deliveries.pending))["dead"] == 1
 
 
-async def test_a_parent_that_is_there_is_not_waited_for(tmp_path: Path) -> None:
-    """The visit was refused a moment before its policy landed:
-    a further change of the policy is no reason to wait.
-    """
+async def test_existing_parent_is_not_waited_for(tmp_path: Path) -> None:
+    """The visit was rejected just before its policy was created. A later policy update does not block it."""
     async with town(tmp_path) as here:
         fields = {rule.name: rule.example for rule in MAPPINGS["visit"].rule.fields}
         number = "7756410834100001"
@@ -192,7 +190,7 @@ async def test_a_parent_that_is_there_is_not_waited_for(tmp_path: Path) -> None:
         assert await rows(here) == [("waiting", ""), ("waiting", "parent")]
 
 
-async def test_a_landing_heard_of_by_a_poll_wakes_the_children(tmp_path: Path) -> None:
+async def test_parent_found_by_poll_resumes_children(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         example = {rule.name: rule.example for rule in MAPPINGS["organization"].rule.fields}
         head = MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None)
@@ -208,9 +206,9 @@ async def test_a_landing_heard_of_by_a_poll_wakes_the_children(tmp_path: Path) -
             "organization", MAPPINGS["organization"].write(G, example | {"parent_oid": None}, None)
         )
         await here.engine.poll_once()
-        assert await rows(here) == [("due", f"parent:{await first(here)}")]
+        assert await rows(here) == [("due", f"parent:{await organization_pair(here)}")]
 
 
-async def first(here: Town) -> int:
+async def organization_pair(here: Town) -> int:
     query = "SELECT id FROM pair WHERE kind = 'organization'"
     return int((await here.database.read(lambda tx: tx.execute(query).fetchone()))[0])

@@ -1,7 +1,7 @@
-"""The rules of docs/en/rules.md, on the real engine parts over a real state and two systems in memory.
+"""The rules of docs/en/rules.md, tested with the real engine and database and two in-memory systems.
 
-Workers are stepped by hand: `begin` puts a delivery on the wire, `step` moves it to its next stop (before the
-effect, after it), `settle` commits.
+Workers are stepped manually. `begins` starts a request, `step` advances it to its next pause (before or
+after the call takes effect), and `settle` commits the results.
 """
 
 from __future__ import annotations
@@ -34,9 +34,7 @@ LOST = ("MM-SYS-LOST", "нет ответа", "no answer")
 
 
 class Bench(World):
-    """A world with the words that these tests need;
-    everything is about one policy unless a test says otherwise.
-    """
+    """A simulated world with helpers for these tests. They act on one policy unless stated otherwise."""
 
     def enter(self, side: Side, number: str = NUMBER) -> str:
         fields = self.people.fresh("policy", number)
@@ -58,19 +56,19 @@ class Bench(World):
             self.finish(self.poll(side, kind))
 
     def hears(self, seen: Observation) -> None:
-        """An observation comes by itself, however old it is."""
+        """Ingest a single observation, regardless of its age."""
         self.database.do(
             lambda tx: ingest_mapped(tx, self.context, [self.context.map_observation(seen)], act="test")
         )
 
     def begins(self, side: Side) -> Task:
-        """The one delivery that is due to `side` reaches the wire: its first stop."""
+        """Start the only delivery that is due for `side` and run it to its first pause."""
         (task,) = self.deliver(side)
         self.step(task)
         return task
 
     def to(self, task: Task, call: str, *, before: bool) -> None:
-        """On to a stop of the wire."""
+        """Advance the task until just before or just after `call`."""
         while task.at is None or (task.at.call, task.at.before) != (call, before):
             assert self.step(task), f"ended before it reached {call}"
 
@@ -87,7 +85,7 @@ class Bench(World):
             self.clock.at += 30.0
 
     def level(self) -> tuple[str, str]:
-        """Two records that have been brought level."""
+        """Create a synchronized policy and return its IDs in both systems."""
         self.enter(G)
         self.settles(3)
         assert [row.state for row in self.rows()] == ["level"]
@@ -99,31 +97,31 @@ class Bench(World):
 
     @property
     def row(self) -> PairRow:
-        (one,) = self.rows()
-        return one
+        (item,) = self.rows()
+        return item
 
     def creates(self, side: Side) -> list[str]:
-        return [one.ref for one in self.portals[side].written("policy") if one.op == "create"]
+        return [item.ref for item in self.portals[side].written("policy") if item.op == "create"]
 
     def due(self) -> list[tuple[Any, ...]]:
         return self.database.look(lambda tx: tx.execute("SELECT side, state FROM delivery").fetchall())
 
     def open(self) -> list[str]:
-        return [one.field for one in self.database.look(lambda tx: listed_conflicts(tx, CIPHER))]
+        return [item.field for item in self.database.look(lambda tx: listed_conflicts(tx, CIPHER))]
 
 
 @pytest.fixture
 def built(tmp_path: Path) -> Iterator[Callable[..., Bench]]:
-    """Benches between systems of any flavour."""
-    made: list[Bench] = []
+    """Yield a factory of benches with configurable system behavior."""
+    benches: list[Bench] = []
 
     def build(**flavour: bool) -> Bench:
-        made.append(Bench(tmp_path, Flavour(**flavour)))
-        return made[-1]
+        benches.append(Bench(tmp_path, Flavour(**flavour)))
+        return benches[-1]
 
     yield build
-    for one in made:
-        one.close()
+    for item in benches:
+        item.close()
 
 
 @pytest.fixture
@@ -133,12 +131,12 @@ def bench(built: Callable[..., Bench]) -> Bench:
 
 @pytest.fixture
 def forgetful(built: Callable[..., Bench]) -> Bench:
-    """Systems that honour no idempotency key."""
+    """Return a bench whose systems ignore idempotency keys."""
     return built(remembers=False)
 
 
-# ---------------------------------------------------------------- 1. order
-def test_an_older_version_never_replaces_a_newer_one(bench: Bench) -> None:
+# ---------------------------------------------------------------- version order
+def test_older_version_never_replaces_newer(bench: Bench) -> None:
     """rule: newer-versions-only"""
     g, _ = bench.level()
     old = bench.portals[G].seen("policy", g)
@@ -148,16 +146,16 @@ def test_an_older_version_never_replaces_a_newer_one(bench: Bench) -> None:
     assert (bench.row.pair.gosuslugi.now or {})["phone"] == "+79101111111"
 
 
-def test_a_version_is_no_clock(bench: Bench) -> None:
+def test_version_order_does_not_depend_on_timestamp(bench: Bench) -> None:
     g, _ = bench.level()
     newer = msgspec.structs.replace(bench.portals[G].seen("policy", g), version=9, stamp=None)
     bench.hears(newer)
     assert bench.row.pair.gosuslugi.version == 9
 
 
-# ---------------------------------------------------------------- 2. finding the pair
-def test_a_record_is_found_by_our_mark(forgetful: Bench) -> None:
-    """Even under another natural key: the mark says whose it is."""
+# ---------------------------------------------------------------- finding the pair
+def test_record_is_found_by_origin_id(forgetful: Bench) -> None:
+    """The origin ID identifies the pair even if the natural key has changed."""
     forgetful.enter(G)
     forgetful.sees()
     task = forgetful.begins(E)
@@ -169,9 +167,11 @@ def test_a_record_is_found_by_our_mark(forgetful: Bench) -> None:
     assert forgetful.row.pair.emias.ref == ref
 
 
-def test_a_record_is_found_by_the_key_that_was_sent(bench: Bench) -> None:
-    """rule: one-pair-per-record. The source's key has moved on since; what somebody else entered under the
-    sent key meets the pair."""
+def test_record_is_found_by_sent_key(bench: Bench) -> None:
+    """A record entered with the sent key matches the pair after the source's key has changed.
+
+    See rule: one-pair-per-record.
+    """
     g = bench.enter(G)
     bench.sees()
     task = bench.begins(E)
@@ -185,7 +185,7 @@ def test_a_record_is_found_by_the_key_that_was_sent(bench: Bench) -> None:
     assert bench.creates(E) == []
 
 
-def test_a_new_record_takes_the_place_of_one_that_is_gone(bench: Bench) -> None:
+def test_new_record_replaces_deleted_record(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     _, e = bench.level()
     bench.portals[E].remove("policy", e)
@@ -194,15 +194,15 @@ def test_a_new_record_takes_the_place_of_one_that_is_gone(bench: Bench) -> None:
     assert bench.row.pair.emias.ref == again
 
 
-def test_a_second_record_with_our_mark_holds_the_pair(bench: Bench) -> None:
+def test_second_record_with_same_origin_id_holds_pair(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     _, e = bench.level()
-    twin = msgspec.structs.replace(bench.portals[E].seen("policy", e), ref="another")
-    bench.hears(twin)
+    duplicate = msgspec.structs.replace(bench.portals[E].seen("policy", e), ref="another")
+    bench.hears(duplicate)
     assert bench.row.state == "ambiguous"
 
 
-def test_a_second_record_of_a_live_key_is_held(bench: Bench) -> None:
+def test_second_record_with_live_key_is_held(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     bench.level()
     bench.enter(G)
@@ -211,17 +211,18 @@ def test_a_second_record_of_a_live_key_is_held(bench: Bench) -> None:
     assert len(bench.portals[E].refs("policy")) == 1
 
 
-def test_who_holds_a_key_is_looked_for_by_nobody_else(bench: Bench) -> None:
-    """rule: one-pair-per-record. A record that still shows the
-    live key of its pair asks for no other; a new one does.
+def test_record_with_unchanged_key_needs_no_key_lookup(bench: Bench) -> None:
+    """A new record needs a key lookup, but one with its pair's live key does not.
+
+    See rule: one-pair-per-record.
     """
     known, _ = bench.level()
     bench.edit(G, known, "phone", "+7(910)0000001")
-    asked: list[list[str]] = []
+    traced: list[list[str]] = []
 
     def absorb(tx: sqlite3.Connection, ref: str) -> None:
-        asked.append([])
-        tx.set_trace_callback(asked[-1].append)
+        traced.append([])
+        tx.set_trace_callback(traced[-1].append)
         ingest_mapped(
             tx,
             bench.context,
@@ -232,10 +233,10 @@ def test_who_holds_a_key_is_looked_for_by_nobody_else(bench: Bench) -> None:
 
     for ref in (known, bench.enter(G, "7756410834100001")):
         bench.database.do(partial(absorb, ref=ref))
-    assert [any("key_index IN" in one for one in queries) for queries in asked] == [False, True]
+    assert [any("key_index IN" in item for item in queries) for queries in traced] == [False, True]
 
 
-def test_a_key_that_comes_to_meet_another_holds_both(bench: Bench) -> None:
+def test_key_collision_holds_both_pairs(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     bench.level()
     bench.enter(E, "7756410834100001")
@@ -246,9 +247,11 @@ def test_a_key_that_comes_to_meet_another_holds_both(bench: Bench) -> None:
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
 
 
-def test_halves_that_meet_while_a_create_is_unanswered_are_joined_once_it_made_nothing(bench: Bench) -> None:
-    """rule: one-pair-per-record. Entered at both systems, at one of them with a wrong number that is put
-    right a moment later."""
+def test_halves_matched_during_unconfirmed_create_are_merged_if_unapplied(bench: Bench) -> None:
+    """The record is entered in both systems, once with a wrong number that is then corrected.
+
+    See rule: one-pair-per-record.
+    """
     fields = bench.people.fresh("policy", NUMBER)
     bench.portals[G].put("policy", bench.people.document("policy", G, fields))
     bench.sees()
@@ -265,10 +268,8 @@ def test_halves_that_meet_while_a_create_is_unanswered_are_joined_once_it_made_n
     assert [bench.creates(side) for side in BOTH] == [[], []]
 
 
-def test_halves_of_a_visit_are_joined_though_one_was_cancelled_meanwhile(bench: Bench) -> None:
-    """rule: one-pair-per-record. A cancelled visit has given up its hour,
-    and still finds its other half by it.
-    """
+def test_visit_halves_are_merged_even_if_one_was_canceled(bench: Bench) -> None:
+    """A canceled visit has released its slot but is still matched by it (rule: one-pair-per-record)."""
 
     def edit(side: Side, ref: str, **fields: str) -> None:
         portal = bench.portals[side]
@@ -293,23 +294,23 @@ def test_halves_of_a_visit_are_joined_though_one_was_cancelled_meanwhile(bench: 
     assert [bench.portals[side].refs("visit") for side in BOTH] == [[g], [e]]
 
 
-def test_a_moved_visit_is_found_by_its_former_record_on_the_same_page(bench: Bench) -> None:
-    """The former record stands there as it was known: it brings nothing new, and still leads to the pair."""
+def test_moved_visit_is_found_by_previous_record_on_same_page(bench: Bench) -> None:
+    """The previous record is unchanged, but it still identifies the pair."""
     fields = bench.people.fresh("visit", NUMBER)
     bench.portals[G].put("visit", bench.people.document("visit", G, fields))
     for _ in range(2):
         bench.sees_all("visit")
-        for task in [one for side in BOTH for one in bench.deliver(side)]:
+        for task in [item for side in BOTH for item in bench.deliver(side)]:
             bench.ends(task)
-    (former,) = bench.portals[E].refs("visit")
-    moved = bench.people.document("visit", E, fields | bench.people.hour()) | {"movedFrom": former}
+    (previous,) = bench.portals[E].refs("visit")
+    moved = bench.people.document("visit", E, fields | bench.people.hour()) | {"movedFrom": previous}
     later = bench.portals[E].put("visit", moved)
-    page = [bench.context.map_observation(bench.portals[E].seen("visit", ref)) for ref in (former, later)]
+    page = [bench.context.map_observation(bench.portals[E].seen("visit", ref)) for ref in (previous, later)]
     bench.database.do(lambda tx: ingest_mapped(tx, bench.context, page, act="poll"))
     assert bench.row.pair.emias.ref == later
 
 
-def test_a_tombstone_of_an_unknown_record_is_remembered(bench: Bench) -> None:
+def test_tombstone_of_unknown_record_is_stored(bench: Bench) -> None:
     """rule: tombstones-stay"""
     g = bench.enter(G)
     old = bench.portals[G].seen("policy", g)
@@ -319,9 +320,10 @@ def test_a_tombstone_of_an_unknown_record_is_remembered(bench: Bench) -> None:
     assert bench.rows() == []
 
 
-def test_a_tombstone_with_our_mark_belongs_to_its_pair(forgetful: Bench) -> None:
-    """rule: unanswered-until-seen. Made, deleted by a person, and only then heard of:
-    the delete is carried, not made good.
+def test_tombstone_with_origin_id_belongs_to_its_pair(forgetful: Bench) -> None:
+    """A user deletes the copy before medmost reads it. The delete is propagated, not undone.
+
+    See rule: unanswered-until-seen.
     """
     forgetful.enter(G)
     forgetful.sees()
@@ -336,11 +338,11 @@ def test_a_tombstone_with_our_mark_belongs_to_its_pair(forgetful: Bench) -> None
 
 
 @pytest.mark.parametrize("side", BOTH)
-def test_keys_that_rotate_cross_no_records(bench: Bench, side: Side) -> None:
-    """rule: one-pair-per-record. Three policies exchange their numbers in a circle: each record stays its own
-    person's, at both sides.
+def test_rotated_keys_do_not_mix_up_records(bench: Bench, side: Side) -> None:
+    """Three policies rotate their numbers, and each record stays with its person on both sides.
 
-    Two that met on the way are held for a person, though the circle may have closed since.
+    Two pairs that collided during the rotation stay held for review, even after the rotation is
+    complete (rule: one-pair-per-record).
     """
     numbers = [f"775641083410000{last}" for last in range(3)]
     refs = [bench.enter(G, number) for number in numbers]
@@ -356,8 +358,8 @@ def test_keys_that_rotate_cross_no_records(bench: Bench, side: Side) -> None:
     assert sorted(row.state for row in bench.rows()) == ["ambiguous", "ambiguous", "level"]
 
 
-def _ended(bench: Bench) -> tuple[str, str]:
-    """A record that was level, and that a person has removed: gone at both sides."""
+def _deleted_policy(bench: Bench) -> tuple[str, str]:
+    """Synchronize a record, then delete it so that it is gone from both systems."""
     g, e = bench.level()
     bench.portals[G].remove("policy", g)
     bench.settles(3)
@@ -365,54 +367,54 @@ def _ended(bench: Bench) -> tuple[str, str]:
     return g, e
 
 
-def _enters_again(bench: Bench, side: Side, ref: str) -> None:
-    """The system gives the record its former id again, at the next version."""
+def _reenter(bench: Bench, side: Side, ref: str) -> None:
+    """Enter the record again with its previous ID and the next version."""
     doc = bench.people.document("policy", side, bench.people.fresh("policy", NUMBER))
     bench.portals[side].put("policy", doc, ref=ref)
 
 
-def test_a_former_id_is_a_new_life(bench: Bench) -> None:
-    """rule: ended-pair-stays-closed. Both records have ended; the id comes up again with a newer version."""
-    g, _ = _ended(bench)
-    _enters_again(bench, G, g)
+def test_reused_id_starts_new_pair(bench: Bench) -> None:
+    """Both records were deleted, and the ID returns with a newer version (rule: ended-pair-stays-closed)."""
+    g, _ = _deleted_policy(bench)
+    _reenter(bench, G, g)
     bench.settles(3)
     assert [(row.state, row.pair.gosuslugi.ref) for row in bench.rows()] == [("level", g)]
     assert len(bench.portals[E].refs("policy")) == 1
 
 
-def test_both_former_ids_are_one_new_life(bench: Bench) -> None:
-    refs = _ended(bench)
+def test_both_reused_ids_form_one_new_pair(bench: Bench) -> None:
+    refs = _deleted_policy(bench)
     for side, ref in zip(BOTH, refs, strict=True):
-        _enters_again(bench, side, ref)
+        _reenter(bench, side, ref)
     bench.sees()
     assert (bench.row.pair.gosuslugi.ref, bench.row.pair.emias.ref) == refs
 
 
-def test_a_look_adopts_a_former_id_reborn(bench: Bench) -> None:
-    """rule: look-before-repeat. It was entered there again unseen, under the id that the ended pair knows."""
-    g, e = _ended(bench)
-    _enters_again(bench, G, g)
+def test_search_adopts_record_with_reused_id(bench: Bench) -> None:
+    """The record was reentered, unobserved, with the closed pair's ID (rule: look-before-repeat)."""
+    g, e = _deleted_policy(bench)
+    _reenter(bench, G, g)
     bench.sees(G)
-    _enters_again(bench, E, e)
+    _reenter(bench, E, e)
     bench.ends(bench.begins(E))
     assert (bench.row.pair.emias.ref, bench.row.pair.emias.presence) == (e, "here")
     assert bench.creates(E) == [e]
 
 
-def test_an_answer_may_give_a_former_id_again(bench: Bench) -> None:
-    """A system that revives the deleted record of the same number when it is created anew."""
-    g, e = _ended(bench)
-    _enters_again(bench, G, g)
+def test_response_may_return_previous_id(bench: Bench) -> None:
+    """Some systems restore the deleted record when one with the same number is created."""
+    g, e = _deleted_policy(bench)
+    _reenter(bench, G, g)
     bench.sees(G)
     task = bench.begins(E)
     bench.to(task, "write", before=True)
-    bench.portals[E]._new_ref = lambda *_: e  # type: ignore[method-assign]  # the system's own choice of an id
+    bench.portals[E]._new_ref = lambda *_: e  # type: ignore[method-assign]  # reuse the ID
     bench.ends(task)
     assert (bench.row.state, bench.row.pair.emias.ref) == ("level", e)
 
 
-def test_an_ended_record_is_not_brought_back(bench: Bench) -> None:
-    """rule: tombstones-stay. By an old page, its own tombstone again, or a notice that is late."""
+def test_deleted_record_is_not_restored(bench: Bench) -> None:
+    """An old page, a repeated tombstone or a late webhook does not restore it (rule: tombstones-stay)."""
     g, _ = bench.level()
     alive = bench.portals[G].seen("policy", g)
     bench.portals[G].remove("policy", g)
@@ -424,18 +426,18 @@ def test_an_ended_record_is_not_brought_back(bench: Bench) -> None:
     assert bench.rows() == []
 
 
-def test_a_notice_of_a_former_id_is_read_first(bench: Bench) -> None:
-    """rule: notice-says-where. What it shows was entered again and removed again since."""
-    g, _ = _ended(bench)
-    _enters_again(bench, G, g)
+def test_webhook_for_previous_id_triggers_read(bench: Bench) -> None:
+    """The record in the webhook was reentered and then deleted again (rule: notice-says-where)."""
+    g, _ = _deleted_policy(bench)
+    _reenter(bench, G, g)
     shown = {"id": g, "version": bench.portals[G].seen("policy", g).version, "record": bench.shown(G, g)}
     bench.portals[G].remove("policy", g)
     bench.finish(bench.notice(Hook("quick", G, "policy", shown)))
     assert bench.rows() == []
 
 
-def test_a_notice_of_an_unknown_record_is_read_first(bench: Bench) -> None:
-    """rule: notice-says-where. The body in a notice may be older than what is there."""
+def test_webhook_for_unknown_record_triggers_read(bench: Bench) -> None:
+    """The webhook body may be older than the current record (rule: notice-says-where)."""
     g = bench.enter(G)
     stale = bench.portals[G].seen("policy", g).doc
     bench.portals[G].remove("policy", g)
@@ -443,8 +445,8 @@ def test_a_notice_of_an_unknown_record_is_read_first(bench: Bench) -> None:
     assert bench.rows() == []
 
 
-# ---------------------------------------------------------------- 4. the delivery row
-def test_a_row_exists_only_while_a_side_is_behind(bench: Bench) -> None:
+# ---------------------------------------------------------------- the delivery row
+def test_delivery_exists_only_while_side_is_outdated(bench: Bench) -> None:
     g, e = bench.level()
     assert bench.due() == []
     bench.edit(G, g, "phone", "+7(910)1111111")
@@ -455,8 +457,8 @@ def test_a_row_exists_only_while_a_side_is_behind(bench: Bench) -> None:
     assert bench.due() == []
 
 
-# ---------------------------------------------------------------- 5. sending
-def test_what_is_sent_is_durable_before_it_leaves(bench: Bench) -> None:
+# ---------------------------------------------------------------- sending
+def test_request_is_committed_before_it_is_sent(bench: Bench) -> None:
     """rule: recorded-before-sent"""
     bench.enter(G)
     bench.sees()
@@ -468,7 +470,7 @@ def test_what_is_sent_is_durable_before_it_leaves(bench: Bench) -> None:
     assert (sent.op, sent.origin) == ("create", CIPHER.mark(bench.row.pair.id, 0))
 
 
-def test_one_flight_at_most_for_a_pair_and_side(bench: Bench) -> None:
+def test_at_most_one_request_per_pair_and_side(bench: Bench) -> None:
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -478,8 +480,8 @@ def test_one_flight_at_most_for_a_pair_and_side(bench: Bench) -> None:
     assert bench.deliver(E) == []
 
 
-def test_a_worker_looks_at_its_lease_before_it_sends(bench: Bench) -> None:
-    """rule: one-request-at-a-time. Also after a look that took long."""
+def test_worker_checks_lease_before_sending(bench: Bench) -> None:
+    """The check also follows a slow search (rule: one-request-at-a-time)."""
     bench.enter(G)
     bench.sees()
     task = bench.begins(E)
@@ -489,7 +491,7 @@ def test_a_worker_looks_at_its_lease_before_it_sends(bench: Bench) -> None:
     assert bench.portals[E].refs("policy") == []
 
 
-def test_a_request_never_outlives_its_lease(bench: Bench) -> None:
+def test_request_never_outlives_its_lease(bench: Bench) -> None:
     """rule: one-request-at-a-time"""
     bench.enter(G)
     bench.sees()
@@ -501,9 +503,8 @@ def test_a_request_never_outlives_its_lease(bench: Bench) -> None:
     assert task.flight.lease_until + bench.context.deadline <= sent.until
 
 
-def test_it_looks_before_the_first_create(bench: Bench) -> None:
-    """rule: look-before-repeat. What a person entered there meanwhile, unseen yet, is the other half and no
-    reason for a second."""
+def test_first_create_searches_for_existing_record(bench: Bench) -> None:
+    """A record that a user has just entered is adopted, not duplicated (rule: look-before-repeat)."""
     bench.enter(G)
     bench.sees()
     bench.enter(E)
@@ -512,9 +513,9 @@ def test_it_looks_before_the_first_create(bench: Bench) -> None:
     assert bench.row.pair.emias.presence == "here"
 
 
-# ---------------------------------------------------------------- 6. the answer
-def test_exactly_the_carried_fields_settle(bench: Bench) -> None:
-    """rule: settle-per-field. An edit made meanwhile is not swallowed by the answer."""
+# ---------------------------------------------------------------- responses
+def test_only_sent_values_update_baseline(bench: Bench) -> None:
+    """The response does not hide a concurrent edit (rule: settle-per-field)."""
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -529,8 +530,8 @@ def test_exactly_the_carried_fields_settle(bench: Bench) -> None:
     assert bench.shown(E, e)["phone"] == "+79102222222"
 
 
-def test_each_side_keeps_its_own_spelling(built: Callable[..., Bench]) -> None:
-    """A system that writes all in capitals does not make an endless exchange."""
+def test_each_side_retains_its_own_formatting(built: Callable[..., Bench]) -> None:
+    """A system that uppercases all text does not cause an update loop."""
     bench = built(shouts=True)
     g, e = bench.level()
     before = [len(bench.portals[side].effects) for side in BOTH]
@@ -541,7 +542,7 @@ def test_each_side_keeps_its_own_spelling(built: Callable[..., Bench]) -> None:
     )
 
 
-def test_an_answer_never_moves_a_side_back(bench: Bench) -> None:
+def test_response_never_replaces_newer_version(bench: Bench) -> None:
     """rule: look-before-repeat"""
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
@@ -555,8 +556,8 @@ def test_an_answer_never_moves_a_side_back(bench: Bench) -> None:
     assert (state.version, (state.now or {})["last_name"]) == (3, "Иванова")
 
 
-def test_a_flight_that_lost_its_lease_settles_nothing(bench: Bench) -> None:
-    """rule: one-request-at-a-time. Its answer is an observation like any other."""
+def test_request_that_lost_its_lease_confirms_nothing(bench: Bench) -> None:
+    """Its response is treated as an ordinary observation (rule: one-request-at-a-time)."""
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -577,7 +578,7 @@ def test_a_flight_that_lost_its_lease_settles_nothing(bench: Bench) -> None:
     assert bench.row.state == "level"
 
 
-def test_our_own_echo_is_nobodys_change(bench: Bench) -> None:
+def test_echo_of_own_write_is_not_a_change(bench: Bench) -> None:
     """rule: newer-versions-only"""
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
@@ -585,9 +586,9 @@ def test_our_own_echo_is_nobodys_change(bench: Bench) -> None:
     assert [len(bench.portals[side].written()) for side in BOTH] == [0, 2]
 
 
-# ---------------------------------------------------------------- 7. no answer
-def test_a_lost_request_is_seen_not_to_have_happened(bench: Bench) -> None:
-    """rule: unanswered-until-seen. The version is as expected: it is sent again, once."""
+# ---------------------------------------------------------------- unconfirmed writes
+def test_lost_request_is_detected_and_retried(bench: Bench) -> None:
+    """The version is unchanged, so the write is sent once more (rule: unanswered-until-seen)."""
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -599,8 +600,8 @@ def test_a_lost_request_is_seen_not_to_have_happened(bench: Bench) -> None:
     assert len(bench.portals[E].written()) == 2
 
 
-def test_a_lost_answer_is_seen_to_have_arrived(bench: Bench) -> None:
-    """No second write, and both sides settle."""
+def test_write_with_lost_response_is_confirmed(bench: Bench) -> None:
+    """The write is not repeated, and both baselines are updated."""
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -613,8 +614,8 @@ def test_a_lost_answer_is_seen_to_have_arrived(bench: Bench) -> None:
     assert bench.row.state == "level"
 
 
-def test_a_field_in_doubt_waits_for_the_look(bench: Bench) -> None:
-    """rule: unanswered-until-seen. While the answer is missing nobody merges what it was about."""
+def test_unconfirmed_field_waits_for_read_back(bench: Bench) -> None:
+    """The fields of an unconfirmed write are not merged (rule: unanswered-until-seen)."""
     g, e = bench.level()
     bench.edit(G, g, "name", "Иванова")
     bench.sees(G)
@@ -629,7 +630,7 @@ def test_a_field_in_doubt_waits_for_the_look(bench: Bench) -> None:
     assert bench.shown(E, e)["lastName"] == "Петрова"
 
 
-def test_a_third_value_in_doubt_is_a_persons(bench: Bench) -> None:
+def test_third_value_after_unconfirmed_write_is_a_conflict(bench: Bench) -> None:
     """rule: unanswered-until-seen"""
     g, e = bench.level()
     bench.edit(G, g, "name", "Иванова")
@@ -644,7 +645,7 @@ def test_a_third_value_in_doubt_is_a_persons(bench: Bench) -> None:
     assert [bench.shown(G, g)["Фамилия"], bench.shown(E, e)["lastName"]] == ["Иванова", "Петрова"]
 
 
-def test_a_write_without_proof_is_known_when_it_comes_late(bench: Bench) -> None:
+def test_abandoned_write_is_detected_if_applied_late(bench: Bench) -> None:
     """rule: late-write-is-no-change"""
     g, e = bench.level()
     bench.edit(G, g, "name", "Иванова")
@@ -656,15 +657,16 @@ def test_a_write_without_proof_is_known_when_it_comes_late(bench: Bench) -> None
     bench.ends(*bench.deliver(E))
     assert bench.row.pair.emias.late == {"last_name": ["Иванова"]}
     bench.edit(G, g, "name", "Петрова")
-    bench.edit(E, e, "name", "Иванова")  # as the late copy would
+    bench.edit(E, e, "name", "Иванова")  # simulate the late write
     bench.settles(4)
     assert bench.open() == []
     assert bench.shown(E, e)["lastName"] == "Петрова"
 
 
-def test_an_unanswered_create_is_repeated_exactly(forgetful: Bench) -> None:
-    """rule: look-before-repeat. Same body, same key, same mark, though the source has changed since;
-    the rest follows after it.
+def test_unconfirmed_create_is_repeated_exactly(forgetful: Bench) -> None:
+    """The retry has the same body, key and origin ID, although the source has changed.
+
+    The change is sent afterward (rule: look-before-repeat).
     """
     g = forgetful.enter(G)
     forgetful.sees()
@@ -685,17 +687,19 @@ def test_an_unanswered_create_is_repeated_exactly(forgetful: Bench) -> None:
     assert forgetful.shown(E)["phone"] == "+79101111111"
 
 
-def test_a_given_up_create_that_comes_late_undoes_no_edit(built: Callable[..., Bench]) -> None:
-    """rule: late-write-is-no-change. Its repetition was refused, the source has changed since: what it shows
-    then is nobody's change."""
+def test_abandoned_create_applied_late_undoes_no_edit(built: Callable[..., Bench]) -> None:
+    """The retry was rejected and the source has changed, so the late record is not a change.
+
+    See rule: late-write-is-no-change.
+    """
     bench = built(unique=True)
     g = bench.enter(G)
     bench.sees()
     task = bench.begins(E)
     bench.to(task, "write", before=True)
     assert task.at is not None
-    comes = task.at.arrive
-    assert comes is not None
+    apply_late = task.at.arrive
+    assert apply_late is not None
     bench.step(task, Transient(*LOST))
     bench.settle()
     bench.clock.at += 5
@@ -703,13 +707,13 @@ def test_a_given_up_create_that_comes_late_undoes_no_edit(built: Callable[..., B
     bench.ends(*bench.deliver(E))
     bench.edit(G, g, "name", "Петрова")
     bench.sees(G)
-    comes()
+    apply_late()
     bench.settles(4)
     assert (bench.shown(G)["Фамилия"], bench.shown(E)["lastName"]) == ("Петрова", "Петрова")
     assert (len(bench.creates(E)), bench.open()) == (1, [])
 
 
-def test_it_looks_before_a_second_create(forgetful: Bench) -> None:
+def test_retried_create_searches_first(forgetful: Bench) -> None:
     """rule: look-before-repeat"""
     forgetful.enter(G)
     forgetful.sees()
@@ -722,10 +726,8 @@ def test_it_looks_before_a_second_create(forgetful: Bench) -> None:
     assert forgetful.row.state == "level"
 
 
-def test_a_look_never_adopts_another_pairs_record(bench: Bench) -> None:
-    """rule: one-pair-per-record. A create whose key another
-    pair's record still holds waits until it is given up.
-    """
+def test_search_never_adopts_record_of_another_pair(bench: Bench) -> None:
+    """A create waits until another pair's record releases the key (rule: one-pair-per-record)."""
     g, e = bench.level()
     bench.edit(G, g, "key", "7756410834100001")
     bench.sees(G)
@@ -741,9 +743,11 @@ def test_a_look_never_adopts_another_pairs_record(bench: Bench) -> None:
     assert len(set(refs.values())) == len(refs)
 
 
-def test_a_reborn_record_is_another_incarnation(bench: Bench) -> None:
-    """rule: look-before-repeat. A definite answer ends an incarnation: the next create is not taken for a
-    repetition of the last."""
+def test_recreated_record_is_a_new_incarnation(bench: Bench) -> None:
+    """A definite response ends an incarnation, so the next create is not mistaken for a retry.
+
+    See rule: look-before-repeat.
+    """
     bench.enter(G)
     bench.settles(3)
     (e,) = bench.portals[E].refs("policy")
@@ -753,12 +757,12 @@ def test_a_reborn_record_is_another_incarnation(bench: Bench) -> None:
     assert bench.open() == ["*"]
     bench.decide(0, G)
     bench.settles(3)
-    marks = {one.origin for one in bench.portals[E]._of("policy").values()}
+    marks = {item.origin for item in bench.portals[E]._of("policy").values()}
     assert len(marks) == 2
     assert bench.row.state == "level"
 
 
-def test_a_created_record_that_was_seen_is_not_made_again(forgetful: Bench) -> None:
+def test_observed_record_is_not_created_again(forgetful: Bench) -> None:
     """rule: unanswered-until-seen"""
     forgetful.enter(G)
     forgetful.sees()
@@ -771,8 +775,8 @@ def test_a_created_record_that_was_seen_is_not_made_again(forgetful: Bench) -> N
     assert forgetful.row.state == "level"
 
 
-def test_a_created_visit_that_was_cancelled_unheard_is_not_made_again(forgetful: Bench) -> None:
-    """rule: look-before-repeat. By our mark it is ours, though a cancelled visit has given up its hour."""
+def test_created_visit_canceled_unobserved_is_not_created_again(forgetful: Bench) -> None:
+    """The origin ID identifies the visit although it has released its slot (rule: look-before-repeat)."""
     portal, mapping = forgetful.portals[E], forgetful.context.mappings["visit"]
     fields = forgetful.people.fresh("visit", NUMBER)
     forgetful.portals[G].put("visit", forgetful.people.document("visit", G, fields))
@@ -791,9 +795,8 @@ def test_a_created_visit_that_was_cancelled_unheard_is_not_made_again(forgetful:
     assert [row.state for row in forgetful.rows()] == ["level"]
 
 
-def test_a_repeated_create_may_show_the_present(built: Callable[..., Bench]) -> None:
-    """rule: unanswered-until-seen. What the system replays is the record as it is now: a person's edit in it
-    is not settled away."""
+def test_replayed_create_may_return_current_record(built: Callable[..., Bench]) -> None:
+    """The replayed response contains a user's edit, which must not be lost (rule: unanswered-until-seen)."""
     bench = built(replays_present=True)
     bench.enter(G)
     bench.sees()
@@ -809,8 +812,8 @@ def test_a_repeated_create_may_show_the_present(built: Callable[..., Bench]) -> 
     assert bench.shown(E, e)["lastName"] == "Петрова"
 
 
-# ---------------------------------------------------------------- 8. stale, refused, accepted
-def test_a_stale_write_is_read_and_merged_again(bench: Bench) -> None:
+# ---------------------------------------------------------------- stale, rejected and accepted writes
+def test_stale_write_is_read_and_merged_again(bench: Bench) -> None:
     """rule: newer-versions-only"""
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
@@ -822,8 +825,8 @@ def test_a_stale_write_is_read_and_merged_again(bench: Bench) -> None:
     assert bench.shown(G, g)["Фамилия"] == "Петрова"
 
 
-def test_a_refused_create_looks_once_more(built: Callable[..., Bench]) -> None:
-    """rule: look-before-repeat. What it met is what a person entered between the look and the write."""
+def test_rejected_create_searches_again(built: Callable[..., Bench]) -> None:
+    """A user entered the record between the search and the write (rule: look-before-repeat)."""
     bench = built(unique=True)
     bench.enter(G)
     bench.sees()
@@ -835,7 +838,7 @@ def test_a_refused_create_looks_once_more(built: Callable[..., Bench]) -> None:
     assert bench.row.state != "refused"
 
 
-def test_a_refusal_holds_until_a_side_changes(bench: Bench) -> None:
+def test_rejection_persists_until_a_side_changes(bench: Bench) -> None:
     g = bench.enter(G)
     bench.portals[E].refuses("policy", "SIM_INVALID_FIELD", "нет")
     bench.settles(3)
@@ -849,7 +852,7 @@ def test_a_refusal_holds_until_a_side_changes(bench: Bench) -> None:
     assert bench.row.state == "level"
 
 
-def test_an_accepted_write_ends_with_its_observation(built: Callable[..., Bench]) -> None:
+def test_accepted_write_completes_when_observed(built: Callable[..., Bench]) -> None:
     bench = built(accepts_later=True)
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
@@ -862,7 +865,7 @@ def test_an_accepted_write_ends_with_its_observation(built: Callable[..., Bench]
     assert bench.row.state == "level"
 
 
-def test_an_accepted_write_may_be_known_already(built: Callable[..., Bench]) -> None:
+def test_accepted_write_may_already_be_observed(built: Callable[..., Bench]) -> None:
     """rule: look-before-repeat"""
     bench = built(accepts_later=True)
     g, _ = bench.level()
@@ -877,7 +880,7 @@ def test_an_accepted_write_may_be_known_already(built: Callable[..., Bench]) -> 
     assert bench.row.state == "level"
 
 
-def test_an_accepted_write_that_never_comes_is_looked_for(built: Callable[..., Bench]) -> None:
+def test_accepted_write_that_is_never_applied_is_retried(built: Callable[..., Bench]) -> None:
     bench = built(accepts_later=True)
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
@@ -892,9 +895,9 @@ def test_an_accepted_write_that_never_comes_is_looked_for(built: Callable[..., B
     assert bench.shown(E, e)["phone"] == "+79101111111"
 
 
-# ---------------------------------------------------------------- 9, 10. our own delete; a person's decision
-def test_our_own_delete_is_not_a_persons(bench: Bench) -> None:
-    """rule: own-delete-is-nobodys. The source came back while we deleted: its record is made anew."""
+# ---------------------------------------------------------------- deletes and operator decisions
+def test_own_delete_is_not_treated_as_user_delete(bench: Bench) -> None:
+    """The source reappears during the delete, so the copy is recreated (rule: own-delete-is-nobodys)."""
     g, e = bench.level()
     bench.portals[G].remove("policy", g)
     bench.sees(G)
@@ -908,7 +911,7 @@ def test_our_own_delete_is_not_a_persons(bench: Bench) -> None:
     assert bench.creates(E) == [e, bench.portals[E].refs("policy")[0]]
 
 
-def test_a_delete_meets_an_edit(bench: Bench) -> None:
+def test_concurrent_delete_and_edit_conflict(bench: Bench) -> None:
     g, e = bench.level()
     bench.portals[G].remove("policy", g)
     bench.edit(E, e, "name", "Петрова")
@@ -917,7 +920,7 @@ def test_a_delete_meets_an_edit(bench: Bench) -> None:
     assert bench.portals[E].refs("policy") == [e]
 
 
-def test_a_decision_is_carried_and_void_after_a_change(bench: Bench) -> None:
+def test_later_change_cancels_decision(bench: Bench) -> None:
     g, e = bench.level()
     bench.edit(G, g, "name", "Иванова")
     bench.edit(E, e, "name", "Петрова")
@@ -938,20 +941,18 @@ def test_absence_is_never_a_delete(bench: Bench) -> None:
     bench.step(task, Transient(*LOST))
     bench.settle()
     bench.clock.at += 60
-    kept = bench.portals[E]._of("policy").pop(e)
+    removed = bench.portals[E]._of("policy").pop(e)
     bench.ends(*bench.deliver(E))
     assert bench.row.pair.emias.presence == "here"
     assert bench.portals[G].refs("policy") == [g]
-    bench.portals[E]._of("policy")[e] = kept
+    bench.portals[E]._of("policy")[e] = removed
     bench.clock.at += 60
     bench.settles(3)
     assert bench.shown(E, e)["phone"] == "+79101111111"
 
 
-def test_a_refusal_whose_work_begins_anew_is_told_of_all_the_same(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """A flight carries the pair as its claim left it; work that was cut off has changed that one already."""
+def test_rejection_is_reported_after_transaction_retry(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The request holds the pair from its claim, which the aborted transaction has already mutated."""
 
     def cut_off(work: UnitOfWork, **entry: object) -> None:
         raise CutOffError
@@ -961,12 +962,12 @@ def test_a_refusal_whose_work_begins_anew_is_told_of_all_the_same(
     bench.sees(G)
     task = bench.begins(E)
     bench.step(task, Refused("MM-SYS-REFUSED", "не принят", "refused", said="PHONE", reason="taken"))
-    answers = list(bench.landed)
+    results = list(bench.landed)
     with monkeypatch.context() as once:
         once.setattr(UnitOfWork, "commit", cut_off)
         with pytest.raises(CutOffError):
             bench.settle()
-    bench.landed = answers
+    bench.landed = results
     bench.settle()
     assert bench.row.state == "refused"
     assert bench.database.look(lambda tx: tx.execute("SELECT event, code FROM event").fetchall()) == [
@@ -975,4 +976,4 @@ def test_a_refusal_whose_work_begins_anew_is_told_of_all_the_same(
 
 
 class CutOffError(Exception):
-    """Something ends a unit of work half way."""
+    """An error that aborts a unit of work."""

@@ -1,6 +1,4 @@
-"""The rules of docs/en/rules.md: what the code cites exists, what exists is cited,
-and nothing else is a reason.
-"""
+"""Every cited rule exists in docs/en/rules.md, every rule is cited, and no internal document is cited."""
 
 from __future__ import annotations
 
@@ -22,8 +20,8 @@ SOURCES = [
     if path.suffix in (".py", ".yaml") and "help" not in path.parts
 ]
 CITED = re.compile(r"\brule: ([a-z]+(?:-[a-z]+)+)")
-NOWHERE = re.compile(
-    r"(?<!\d )(?<!\d and )§"  # a paragraph of something else than RFC 9110 or OpenID Connect Core 1.0
+EXTERNAL = re.compile(
+    r"(?<!\d )(?<!\d and )§"  # a section sign without a numbered standard before it
     r"|\bfact sheet|\bfacts/|\b(?:design|contracts|reliability)\.md|(?<![\w.-])[FI]\d{1,2}\b"
 )
 
@@ -34,20 +32,18 @@ def rules(lang: str) -> list[str]:
     )
 
 
-def remarks(path: Path, *wanted: re.Pattern[str]) -> Iterator[str]:
-    """The comments and docstrings of a file;
-    none where nothing in it fits a pattern, which spares most of the work.
-    """
+def comments(path: Path, *wanted: re.Pattern[str]) -> Iterator[str]:
+    """Yield the comments and docstrings of a file, skipping files that match no pattern to save time."""
     text = path.read_text(encoding="utf-8")
-    if not any(one.search(text) for one in wanted):
+    if not any(item.search(text) for item in wanted):
         return
     if path.suffix == ".yaml":
         yield from (line.partition("#")[2] for line in text.splitlines() if "#" in line)
         return
     yield from (
-        one.string
-        for one in tokenize.generate_tokens(io.StringIO(text).readline)
-        if one.type == tokenize.COMMENT
+        item.string
+        for item in tokenize.generate_tokens(io.StringIO(text).readline)
+        if item.type == tokenize.COMMENT
     )
     for node in ast.walk(ast.parse(text)):
         body = getattr(node, "body", None)
@@ -60,19 +56,19 @@ def test_both_languages_have_the_same_rules() -> None:
     assert rules("ru") == rules("en")
 
 
-def test_rules_are_cited_by_names_that_exist() -> None:
-    cited = {name for path in SOURCES for remark in remarks(path, CITED) for name in CITED.findall(remark)}
+def test_cited_rules_match_documented_rules() -> None:
+    cited = {name for path in SOURCES for remark in comments(path, CITED) for name in CITED.findall(remark)}
     assert cited == set(rules("en"))
 
 
-def test_no_remark_gives_a_document_elsewhere_as_its_reason() -> None:
-    """Standards that anybody can read (RFC, AMQP, OpenID) may be cited by paragraph."""
+def test_comments_do_not_cite_external_documents() -> None:
+    """Public standards (RFC, AMQP, OpenID) may be cited by section."""
     found = [
         f"{path.relative_to(ROOT)}: {line.strip()}"
         for path in SOURCES
-        for remark in remarks(path, NOWHERE)
+        for remark in comments(path, EXTERNAL)
         for line in remark.splitlines()
-        if NOWHERE.search(line)
+        if EXTERNAL.search(line)
     ]
     assert found == []
 
@@ -81,12 +77,12 @@ def test_no_remark_gives_a_document_elsewhere_as_its_reason() -> None:
     "(design §2a.3)", "Contracts §3, senior", "§2.7", "the fact sheet says so", "see facts/emias.md",
     "late (F29)",
 ])  # fmt: skip
-def test_such_reasons_are_noticed(remark: str) -> None:
-    assert NOWHERE.search(remark)
+def test_external_references_are_detected(remark: str) -> None:
+    assert EXTERNAL.search(remark)
 
 
 @pytest.mark.parametrize(
     "remark", ["RFC 6749 §5.1", "AMQP 0-9-1 §4.2", "OpenID Connect Core 1.0 §3.1", "FHIR R4"]
 )
 def test_standards_may_be_cited(remark: str) -> None:
-    assert NOWHERE.search(remark) is None
+    assert EXTERNAL.search(remark) is None

@@ -1,4 +1,4 @@
-"""Processes of several: which roles there are, what each of them runs, and that a file is never shared."""
+"""Multiple processes: the available roles, the jobs of each role, and that SQLite is never shared."""
 
 from __future__ import annotations
 
@@ -37,20 +37,20 @@ SECRETS = (
 )
 
 
-def test_roles_are_read_from_a_list() -> None:
+def test_roles_are_parsed_from_list() -> None:
     assert parse("poll, relay,deliver,") == {"poll", "relay", "deliver"}
     assert parse(",".join(ROLES)) == ALL
 
 
 @pytest.mark.parametrize("text", ["", " , ", "deliver,cook"])
-def test_an_unknown_role_is_named(text: str) -> None:
-    with pytest.raises(Fatal, match="MM-CLI-ROLES") as refused:
+def test_unknown_role_is_named_in_error(text: str) -> None:
+    with pytest.raises(Fatal, match="MM-CLI-ROLES") as raised:
         parse(text)
-    assert "schedule" in refused.value.ru
-    assert "cook" not in text or "cook" in refused.value.en
+    assert "schedule" in raised.value.ru
+    assert "cook" not in text or "cook" in raised.value.en
 
 
-async def test_a_file_is_never_shared(tmp_path: Path) -> None:
+async def test_sqlite_database_is_never_shared(tmp_path: Path) -> None:
     write_defaults(tmp_path / "new")
     for name in SECRETS.split():
         (tmp_path / "new" / "secrets").mkdir(exist_ok=True)
@@ -62,17 +62,17 @@ async def test_a_file_is_never_shared(tmp_path: Path) -> None:
     assert not config.state.path.exists()
 
 
-async def test_all_roles_together_do_what_one_process_does(tmp_path: Path) -> None:
+async def test_roles_together_run_all_jobs(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
 
-        def named(roles: frozenset[str]) -> set[str]:
-            found = jobs(here.app, operating(here.app), asyncio.Event(), roles)
-            for one in found:
-                one.close()
-            return {one.__qualname__ for one in found}
+        def job_names(roles: frozenset[str]) -> set[str]:
+            coroutines = jobs(here.app, operating(here.app), asyncio.Event(), roles)
+            for job in coroutines:
+                job.close()
+            return {job.__qualname__ for job in coroutines}
 
-        by_role = {role: named(frozenset({role})) for role in ROLES}
-        assert set().union(*by_role.values()) == named(ALL)
+        by_role = {role: job_names(frozenset({role})) for role in ROLES}
+        assert set().union(*by_role.values()) == job_names(ALL)
         assert {"link_what_waits", "PlannedDocuments.run"} <= by_role["schedule"]
 
 
@@ -95,10 +95,10 @@ async def test_poller_and_deliverer_share_the_work(tmp_path: Path) -> None:
         here.emias.put("organization", here.context.mappings["organization"].write(Side.EMIAS, fields, None))
 
         async def read_through() -> bool:
-            told = await here.database.read(
+            cursor_count = await here.database.read(
                 lambda tx: tx.execute("SELECT COUNT(*) FROM cursor").fetchone()[0]
             )
-            return told == 2 * len(here.context.mappings)
+            return cursor_count == 2 * len(here.context.mappings)
 
         await _run(here, parse("poll"), read_through)
         assert here.gosuslugi.refs("organization") == []
@@ -111,17 +111,17 @@ async def test_poller_and_deliverer_share_the_work(tmp_path: Path) -> None:
         assert len(here.gosuslugi.refs("organization")) == 1
 
 
-async def test_a_console_by_itself_knows_of_an_outage(tmp_path: Path) -> None:
-    """Its process reads nothing, and would never hear that a system is away."""
+async def test_standalone_console_detects_outage(tmp_path: Path) -> None:
+    """The console process does not poll, so it needs its own health check to detect an outage."""
     async with office(tmp_path) as here:
         here.town.emias.goes_down()
         stop = asyncio.Event()
-        asking = asyncio.create_task(ask_both(here.app, stop))
+        probing = asyncio.create_task(ask_both(here.app, stop))
         async with asyncio.timeout(20):
             while here.town.engine.reachable[Side.EMIAS]:
                 await asyncio.sleep(0.02)
         stop.set()
-        await asking
+        await probing
         assert here.town.engine.reachable[Side.GOSUSLUGI]
 
 
@@ -132,8 +132,8 @@ def with_ports(app: Any, *, numbers: int | None = None, console: int = 0) -> Any
     return SimpleNamespace(config=config, metrics=app.metrics, database=app.database, context=app.context)
 
 
-async def test_numbers_leave_the_port_to_a_console(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever starts first: a worker without a port of its own shows its numbers, then makes way."""
+async def test_metrics_server_yields_port_to_console(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A worker without its own metrics port uses the console port until the console starts."""
     monkeypatch.setattr("medmost.server.worker_metrics.YIELDS_SECONDS", 0.05)
     port, stop = unused_port(), asyncio.Event()
 
@@ -141,12 +141,12 @@ async def test_numbers_leave_the_port_to_a_console(tmp_path: Path, monkeypatch: 
         await send({"type": "http.response.start", "status": 200, "headers": []})
         await send({"type": "http.response.body", "body": b"console"})
 
-    async def comes(text: str) -> None:
+    async def wait_for_text(text: str) -> None:
         async with aiohttp.ClientSession() as session, asyncio.timeout(20):
             while True:
                 with suppress(aiohttp.ClientError):
-                    async with session.get(f"http://127.0.0.1:{port}/metrics") as answer:
-                        if text in await answer.text():
+                    async with session.get(f"http://127.0.0.1:{port}/metrics") as response:
+                        if text in await response.text():
                             return
                 await asyncio.sleep(0.02)
 
@@ -154,20 +154,20 @@ async def test_numbers_leave_the_port_to_a_console(tmp_path: Path, monkeypatch: 
         here.app.metrics.written("emias", "visit", "ok")
         app = with_ports(here.app, console=port)
         numbers = asyncio.create_task(serve_metrics(app, stop))
-        await comes("medmost_writes_total")
+        await wait_for_text("medmost_writes_total")
         async with (
             aiohttp.ClientSession() as session,
-            session.get(f"http://127.0.0.1:{port}/health/live") as answer,
+            session.get(f"http://127.0.0.1:{port}/health/live") as response,
         ):
-            assert answer.status == 404
+            assert response.status == 404
         serving = asyncio.create_task(serve_console(console, app, stop))
-        await comes("console")
+        await wait_for_text("console")
         stop.set()
         await asyncio.gather(numbers, serving)
 
 
-async def test_numbers_wait_for_their_port(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A taken port ends no worker, and takes nothing from who has it."""
+async def test_metrics_server_waits_for_its_port(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A port that is in use neither stops the worker nor disturbs the process that holds it."""
     monkeypatch.setattr("medmost.server.worker_metrics.AGAIN_SECONDS", 0.02)
     port, stop, other = unused_port(), asyncio.Event(), asyncio.Event()
 
@@ -175,34 +175,34 @@ async def test_numbers_wait_for_their_port(tmp_path: Path, monkeypatch: pytest.M
         await send({"type": "http.response.start", "status": 200, "headers": []})
         await send({"type": "http.response.body", "body": b"console"})
 
-    async def shown() -> str:
+    async def fetch_metrics() -> str:
         async with aiohttp.ClientSession() as session:
             try:
-                async with session.get(f"http://127.0.0.1:{port}/metrics") as answer:
-                    return await answer.text()
+                async with session.get(f"http://127.0.0.1:{port}/metrics") as response:
+                    return await response.text()
             except aiohttp.ClientConnectionError:
                 return ""
 
-    async def comes(text: str) -> None:
+    async def wait_for_text(text: str) -> None:
         async with asyncio.timeout(60):
-            while text not in await shown():
+            while text not in await fetch_metrics():
                 await asyncio.sleep(0.02)
 
     async with office(tmp_path) as here:
         here.app.metrics.written("emias", "visit", "ok")
         serving = asyncio.create_task(serve(console, "127.0.0.1", port, other))
-        await comes("console")
+        await wait_for_text("console")
         numbers = asyncio.create_task(serve_metrics(with_ports(here.app, numbers=port), stop))
         await asyncio.sleep(0.1)
-        assert await shown() == "console"
+        assert await fetch_metrics() == "console"
         other.set()
         await serving
-        await comes("medmost_writes_total")
+        await wait_for_text("medmost_writes_total")
         stop.set()
         await numbers
 
 
-async def test_each_reading_of_a_kind_is_timed() -> None:
+async def test_each_polling_cycle_is_timed() -> None:
     metrics = Metrics(["visit"])
     count = counting_passes(metrics)
     for error, outcome in (

@@ -1,6 +1,4 @@
-"""Two writers who take a field from each other are told
-apart from one who changes his mind (rule: two-writers).
-"""
+"""Two competing writers are distinguished from one writer that reverts a value (rule: two-writers)."""
 
 from __future__ import annotations
 
@@ -15,7 +13,7 @@ POLICY: Kind = load_mappings()["policy"].kind
 
 
 class Field:
-    """One field of a pair, carried now here, now there; each carry arrives."""
+    """One field of a pair that is propagated in either direction."""
 
     def __init__(self, kind: Kind, name: str) -> None:
         self.kind, self.name, self.pair, self.now = kind, name, Pair(id=1, kind=kind.name), 0.0
@@ -24,12 +22,12 @@ class Field:
         self.pair.side(side).now = {self.name: value}
 
     def tried(self, side: Side, value: str) -> bool:
-        """A carry that does not arrive; whether it is in doubt now, in place of being carried."""
+        """Attempt a write that is not applied. Return whether the field is now suspect."""
         self.now += 60.0
         return detect_ping_pong(self.pair, self.kind, side, PlannedWrite("put", {self.name: value}), self.now)
 
     def carried(self, side: Side, value: str) -> bool:
-        """The same, and it arrives and settles."""
+        """Attempt a write and, unless it is stopped, apply it and update the baselines."""
         stopped = self.tried(side, value)
         if not stopped:
             self.shows(side, value)
@@ -38,21 +36,21 @@ class Field:
         return stopped
 
 
-def test_a_side_may_change_its_mind() -> None:
+def test_one_side_may_alternate_values() -> None:
     slot = Field(SLOT, "status")
     slot.shows(Side.GOSUSLUGI, "free")
     assert not any(slot.carried(Side.GOSUSLUGI, value) for value in ("busy", "free") * 10)
 
 
-def test_a_carry_that_never_arrives_is_no_turn() -> None:
+def test_unapplied_write_is_not_a_flip() -> None:
     policy = Field(POLICY, "email")
     policy.shows(Side.EMIAS, "old@example.ru")
     policy.pair.emias.settled = {"email": "old@example.ru"}
     assert not any(policy.tried(Side.EMIAS, "new@example.ru") for _ in range(20))
 
 
-def test_the_first_carry_of_a_pair_may_be_tried_any_number_of_times() -> None:
-    """Killed between the claim and the answer, again and again: nothing of this field has settled yet."""
+def test_first_write_can_be_retried_indefinitely() -> None:
+    """The process is repeatedly killed between claim and response, so the field has no baseline yet."""
     policy = Field(POLICY, "email")
     policy.shows(Side.EMIAS, "old@example.ru")
     assert not any(policy.tried(Side.EMIAS, "new@example.ru") for _ in range(20))
@@ -60,23 +58,23 @@ def test_the_first_carry_of_a_pair_may_be_tried_any_number_of_times() -> None:
     assert not any(policy.tried(Side.EMIAS, "new@example.ru") for _ in range(20))
 
 
-def test_two_sides_that_contend_are_asked_about() -> None:
+def test_competing_sides_require_review() -> None:
     policy = Field(POLICY, "last_name")
     policy.shows(Side.EMIAS, "ИВАНОВ")
     policy.shows(Side.GOSUSLUGI, "Иванов")
-    turns = [policy.carried(Side.EMIAS, "Иванов")]
+    stops = [policy.carried(Side.EMIAS, "Иванов")]
     policy.shows(Side.GOSUSLUGI, "Иванов")
-    turns.append(policy.carried(Side.GOSUSLUGI, "ИВАНОВ"))
-    turns.append(policy.carried(Side.EMIAS, "ИВАНОВ" if turns[-1] else "Иванов"))
-    assert turns == [False, False, True]
+    stops.append(policy.carried(Side.GOSUSLUGI, "ИВАНОВ"))
+    stops.append(policy.carried(Side.EMIAS, "ИВАНОВ" if stops[-1] else "Иванов"))
+    assert stops == [False, False, True]
     assert policy.pair.unsure == ["last_name"]
 
 
-def test_what_is_put_back_for_ever_is_asked_about() -> None:
+def test_repeatedly_reverted_value_requires_review() -> None:
     slot = Field(SLOT, "status")
     slot.shows(Side.GOSUSLUGI, "free")
-    turns = []
+    stops = []
     for _ in range(4):
-        turns.append(slot.carried(Side.GOSUSLUGI, "busy"))
-        slot.shows(Side.GOSUSLUGI, "free")  # somebody there does not want it so
-    assert turns.index(True) in (1, 2)
+        stops.append(slot.carried(Side.GOSUSLUGI, "busy"))
+        slot.shows(Side.GOSUSLUGI, "free")  # a user of that system reverts the value
+    assert stops.index(True) in (1, 2)

@@ -1,4 +1,4 @@
-"""Fields held because their system's shape has changed: what is noted, what stays, and what ends it."""
+"""Fields that are held after schema drift: recording a finding, retaining values and ending the hold."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
     one.close()
 
 
-def does(bench: Bench, act: Callable[[UnitOfWork], Any]) -> Any:
-    """One unit of work with every pair that there is."""
+def in_unit_of_work(bench: Bench, act: Callable[[UnitOfWork], Any]) -> Any:
+    """Run `act` in a unit of work with all pairs loaded."""
 
     ids = [row.pair.id for row in bench.rows()]
 
@@ -60,12 +60,12 @@ def does(bench: Bench, act: Callable[[UnitOfWork], Any]) -> Any:
     return bench.database.do(write)
 
 
-def finds(bench: Bench, *found: Finding) -> None:
+def record_findings(bench: Bench, *found: Finding) -> None:
     for one in found:
-        does(bench, lambda work, one=one: record_finding(work, POLICY, one))
+        in_unit_of_work(bench, lambda work, one=one: record_finding(work, POLICY, one))
 
 
-def standing(bench: Bench) -> list[Drifted]:
+def open_findings(bench: Bench) -> list[Drifted]:
     return bench.database.look(drift.standing)
 
 
@@ -75,55 +75,57 @@ def events(bench: Bench) -> list[tuple[str, str]]:
 
 
 def entry(bench: Bench) -> dict[str, Any]:
-    """The newest entry of the journal."""
+    """Return the newest journal entry."""
     (text,) = bench.database.look(lambda tx: journal.newest(tx, limit=1))
     return dict(json.loads(text))
 
 
-def known(bench: Bench) -> dict[str, Any]:
-    """What EMIAS is known to show of the policy."""
+def stored_fields(bench: Bench) -> dict[str, Any]:
+    """Return the stored EMIAS fields of the policy."""
     return bench.row.pair.emias.now or {}
 
 
-# ---------------------------------------------------------------- a finding
-def test_a_breaking_finding_holds_its_field_and_calls_a_person_once(bench: Bench) -> None:
-    finds(bench, LOST, LOST)
-    assert [one.field for one in standing(bench)] == ["phone"]
+# ---------------------------------------------------------------- findings
+def test_breaking_finding_holds_field_and_alerts_once(bench: Bench) -> None:
+    record_findings(bench, LOST, LOST)
+    assert [one.field for one in open_findings(bench)] == ["phone"]
     assert bench.context.watch.held == {POLICY: {"phone"}}
     assert events(bench) == [("drift", "MM-DRIFT-LOST")]
     assert entry(bench)["drift"] == "MM-DRIFT-LOST emias policy phone"
 
 
-def test_a_new_field_is_noted_and_holds_nothing(bench: Bench) -> None:
-    finds(bench, NEW, NEW)
-    assert [(one.at, one.risk) for one in standing(bench)] == [("fax", "safe")]
+def test_new_field_is_recorded_without_hold(bench: Bench) -> None:
+    record_findings(bench, NEW, NEW)
+    assert [(one.at, one.risk) for one in open_findings(bench)] == [("fax", "safe")]
     assert (bench.context.watch.held, events(bench)) == ({}, [])
     assert entry(bench)["drift"] == "MM-DRIFT-NEW emias policy fax"
 
 
-def test_a_field_that_is_held_already_gets_no_second_finding(bench: Bench) -> None:
-    finds(bench, LOST, Finding(what="renamed", risk="breaking", field="phone", at="phone", to="tel"))
-    assert [one.what for one in standing(bench)] == ["lost"]
-    finds(bench, Finding(what="new", risk="safe", field="phone", at="phone2"))
-    assert [one.what for one in standing(bench)] == ["lost", "new"], "what is only to be known is noted"
+def test_held_field_gets_no_second_finding(bench: Bench) -> None:
+    record_findings(
+        bench, LOST, Finding(what="renamed", risk="breaking", field="phone", at="phone", to="tel")
+    )
+    assert [one.what for one in open_findings(bench)] == ["lost"]
+    record_findings(bench, Finding(what="new", risk="safe", field="phone", at="phone2"))
+    assert [one.what for one in open_findings(bench)] == ["lost", "new"], "safe findings are still recorded"
 
 
-def test_what_another_process_has_found_is_held_here_too(bench: Bench) -> None:
-    finds(bench, LOST)
+def test_finding_of_another_process_holds_field_locally(bench: Bench) -> None:
+    record_findings(bench, LOST)
     bench.context.watch.held = {}
-    finds(bench, LOST)
-    assert (len(standing(bench)), bench.context.watch.held) == (1, {POLICY: {"phone"}})
+    record_findings(bench, LOST)
+    assert (len(open_findings(bench)), bench.context.watch.held) == (1, {POLICY: {"phone"}})
 
 
-def test_a_finding_whose_transaction_was_undone_is_noted_again(bench: Bench) -> None:
-    """The process still holds the field, and its state knows nothing of it."""
+def test_rolled_back_finding_is_recorded_again(bench: Bench) -> None:
+    """The process still holds the field, but the database has no finding."""
     bench.context.watch.hold(POLICY, "phone")
-    finds(bench, LOST)
-    assert [one.field for one in standing(bench)] == ["phone"]
+    record_findings(bench, LOST)
+    assert [one.field for one in open_findings(bench)] == ["phone"]
 
 
-def test_the_place_of_a_field_is_that_of_the_mapping(bench: Bench) -> None:
-    """And so is that of a field in the rows of a list; what no mapping names has none."""
+def test_mapping_signature_identifies_field_path(bench: Bench) -> None:
+    """Fields in list rows have a signature too. Unmapped fields have none."""
     context = bench.context
     assert '"phone"' in mapping_signature(context, "policy", E, "phone")
     assert mapping_signature(context, "request", E, "files[].size") != mapping_signature(
@@ -134,91 +136,93 @@ def test_the_place_of_a_field_is_that_of_the_mapping(bench: Bench) -> None:
         assert mapping_signature(context, "request", E, unknown) == ""
     assert mapping_signature(context, "policy", E, "phone").endswith("{}]")
     assert mapping_signature(context, "result", E, "observations[].value").endswith("true]"), (
-        "words are carried"
+        "text values are propagated"
     )
 
 
-def test_records_that_were_unreadable_for_its_sake_are_read_again(bench: Bench) -> None:
-    """Those with another fault stay as they are."""
+def test_records_invalidated_by_held_field_are_mapped_again(bench: Bench) -> None:
+    """Records with a different problem stay invalid."""
     _, e = bench.level()
-    phone = known(bench)["phone"]
+    phone = stored_fields(bench)["phone"]
     bench.edit(E, e, "phone", "not a number")
     bench.sees(E)
     assert bench.row.state == "invalid"
-    finds(bench, msgspec.structs.replace(LOST, field="email"))
+    record_findings(bench, msgspec.structs.replace(LOST, field="email"))
     assert bench.row.state == "invalid"
-    finds(bench, LOST)
+    record_findings(bench, LOST)
     state = bench.row.pair.emias
     assert (bench.row.state, state.problems) == ("level", ())
-    assert known(bench)["phone"] == phone
+    assert stored_fields(bench)["phone"] == phone
 
 
-def test_a_side_without_the_record_has_nothing_to_be_read_again(bench: Bench) -> None:
+def test_side_without_record_is_not_mapped_again(bench: Bench) -> None:
     g = bench.enter(G)
     bench.edit(G, g, "phone", "not a number")
     bench.sees()
-    finds(bench, LOST)
+    record_findings(bench, LOST)
     assert (bench.row.state, bench.row.pair.emias.problems) == ("invalid", ())
 
 
-# ---------------------------------------------------------------- what stays
+# ---------------------------------------------------------------- retained values
 def read(bench: Bench, *problems: str, **fields: Any) -> Reading:
-    """The policy as EMIAS shows it, but for these fields."""
+    """Return the EMIAS reading of the policy, with the given problems and field overrides."""
     found = tuple(Problem(field=name, reason="format", value_class="text") for name in problems)
-    return Reading({**known(bench), **fields}, found)
+    return Reading({**stored_fields(bench), **fields}, found)
 
 
-def kept(bench: Bench, reading: Reading) -> Reading:
+def apply_holds(bench: Bench, reading: Reading) -> Reading:
     return with_held_values(bench.context, POLICY, reading, bench.row)
 
 
-def test_a_held_field_keeps_its_last_value_and_the_others_change(bench: Bench) -> None:
+def test_held_field_retains_value_while_others_change(bench: Bench) -> None:
     bench.level()
-    before = known(bench)
+    before = stored_fields(bench)
     bench.context.watch.hold(POLICY, "phone")
-    assert kept(bench, read(bench, phone=None, email=None)).fields == {**before, "email": None}
-    assert kept(bench, read(bench, "phone", "email", phone="?")) == read(bench, "email")
+    assert apply_holds(bench, read(bench, phone=None, email=None)).fields == {**before, "email": None}
+    assert apply_holds(bench, read(bench, "phone", "email", phone="?")) == read(bench, "email")
 
 
-def test_a_held_field_that_is_shown_is_believed(bench: Bench) -> None:
-    bench.level()
-    bench.context.watch.hold(POLICY, "phone")
-    shown = read(bench, phone="+79990000009")
-    assert kept(bench, shown) is shown
-
-
-def test_a_held_field_that_was_never_known_stays_unknown(bench: Bench) -> None:
-    """Where the present version cannot be read, what was level counts."""
+def test_returned_value_of_held_field_is_accepted(bench: Bench) -> None:
     bench.level()
     bench.context.watch.hold(POLICY, "phone")
-    row, shown = bench.row, read(bench, phone=None)
+    remote = read(bench, phone="+79990000009")
+    assert apply_holds(bench, remote) is remote
+
+
+def test_held_field_without_known_value_stays_unknown(bench: Bench) -> None:
+    """If the current version is unreadable, the baseline is used."""
+    bench.level()
+    bench.context.watch.hold(POLICY, "phone")
+    row, remote = bench.row, read(bench, phone=None)
     row.pair.emias.now = None
-    assert with_held_values(bench.context, POLICY, shown, row).fields["phone"] == known(bench)["phone"]
+    assert (
+        with_held_values(bench.context, POLICY, remote, row).fields["phone"] == stored_fields(bench)["phone"]
+    )
     row.pair.emias.settled = None
-    assert with_held_values(bench.context, POLICY, shown, row) is shown
+    assert with_held_values(bench.context, POLICY, remote, row) is remote
 
 
-def test_a_held_list_keeps_its_rows(bench: Bench) -> None:
+def test_held_list_retains_its_rows(bench: Bench) -> None:
     bench.level()
     bench.context.watch.hold(POLICY, "phone")
     pair = bench.row
     pair.pair.emias.now = {"phone": [{"kind": "home", "number": "1"}]}
-    shown = Reading({"phone": [{"kind": "home", "number": None}]}, ())
-    assert with_held_values(bench.context, POLICY, shown, pair).fields == pair.pair.emias.now
+    remote = Reading({"phone": [{"kind": "home", "number": None}]}, ())
+    assert with_held_values(bench.context, POLICY, remote, pair).fields == pair.pair.emias.now
     pair.pair.emias.now = {"phone": []}
     assert with_held_values(bench.context, POLICY, Reading({"phone": None}, ()), pair).fields == {"phone": []}
 
 
-def test_one_record_keeps_a_field_of_which_nobody_knows_yet(bench: Bench) -> None:
-    """Unless it has come back without it, or we have emptied it. A value that does not fit is no doubt."""
+def test_suspect_field_is_retained_for_one_record(bench: Bench) -> None:
+    """The value is not retained if it is invalid, a reread omitted it again, or medmost cleared it."""
     _, e = bench.level()
     bench.context.watch.doubts = {(*POLICY, "phone"): {e}}
-    before, emptied, row = known(bench), read(bench, phone=None), bench.row
-    assert kept(bench, emptied).fields == before
+    before, emptied, row = stored_fields(bench), read(bench, phone=None), bench.row
+    assert apply_holds(bench, emptied).fields == before
     changed = read(bench, phone="+79990000009")
-    assert kept(bench, changed) is changed
-    wrong = read(bench, "phone", phone=None)
-    assert kept(bench, wrong) is wrong
+    assert apply_holds(bench, changed) is changed
+    invalid = read(bench, "phone", phone=None)
+    assert apply_holds(bench, invalid) is invalid
     row.pair.emias.sent = Sent(
         op="put", fields={"phone": None}, source={}, doc={}, expected=1, ref=e, key="", origin=None
     )
@@ -227,41 +231,41 @@ def test_one_record_keeps_a_field_of_which_nobody_knows_yet(bench: Bench) -> Non
     assert with_held_values(bench.context, POLICY, emptied, row) is emptied
 
 
-def test_a_record_is_found_by_what_was_held_back(bench: Bench) -> None:
-    """A policy that shows its number under a new name is still the policy of that number."""
+def test_record_is_indexed_by_held_value(bench: Bench) -> None:
+    """A policy whose number field was renamed is still found by that number."""
     _, e = bench.level()
     row, observation = bench.row, bench.portals[E].seen("policy", e)
     doc = {name: value for name, value in (observation.doc or {}).items() if name != "policyNumber"}
     bench.context.watch.hold(POLICY, "policy_number")
-    seen = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
-    assert (seen.key_index, seen.patient_index) == (None, None)
-    apply_field_holds(bench.context, seen, row)
-    assert (seen.key_index, seen.patient_index) == (row.key_index, row.patient_index)
-    assert seen.reading == Reading(known(bench), ())
+    mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
+    assert (mapped.key_index, mapped.patient_index) == (None, None)
+    apply_field_holds(bench.context, mapped, row)
+    assert (mapped.key_index, mapped.patient_index) == (row.key_index, row.patient_index)
+    assert mapped.reading == Reading(stored_fields(bench), ())
 
 
-def test_a_record_whose_patient_cannot_be_read_is_still_theirs(bench: Bench) -> None:
+def test_record_with_invalid_patient_retains_patient_index(bench: Bench) -> None:
     _, e = bench.level()
     bench.context.watch.hold(POLICY, "phone")
     observation = bench.portals[E].seen("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "12", "phone": None}
-    seen = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
-    apply_field_holds(bench.context, seen, bench.row)
-    assert seen.patient_index == bench.row.patient_index
+    mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
+    apply_field_holds(bench.context, mapped, bench.row)
+    assert mapped.patient_index == bench.row.patient_index
 
 
-def test_another_patient_is_seen_though_a_field_is_held(bench: Bench) -> None:
+def test_other_patient_is_detected_during_hold(bench: Bench) -> None:
     _, e = bench.level()
     bench.context.watch.hold(POLICY, "phone")
     observation = bench.portals[E].seen("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "7756410834100001", "phone": None}
-    seen = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
-    shown = seen.patient_index
-    apply_field_holds(bench.context, seen, bench.row)
-    assert seen.patient_index == shown != bench.row.patient_index
+    mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
+    remote = mapped.patient_index
+    apply_field_holds(bench.context, mapped, bench.row)
+    assert mapped.patient_index == remote != bench.row.patient_index
 
 
-def test_a_deleted_record_has_nothing_to_hold_back(bench: Bench) -> None:
+def test_deleted_record_has_no_held_values(bench: Bench) -> None:
     _, e = bench.level()
     bench.context.watch.hold(POLICY, "phone")
     gone = bench.context.map_observation(Observation(side=E, kind="policy", ref=e, version=9, doc=None))
@@ -269,29 +273,31 @@ def test_a_deleted_record_has_nothing_to_hold_back(bench: Bench) -> None:
     assert gone.reading is None
 
 
-# ---------------------------------------------------------------- what is sent meanwhile
-def test_a_write_has_the_values_that_a_side_shows_no_more(bench: Bench) -> None:
-    """Not those that it shows under a new name: they stand in its own document."""
+# ---------------------------------------------------------------- writes during a hold
+def test_write_includes_values_omitted_by_system(bench: Bench) -> None:
+    """Renamed fields are excluded because they are already in the system's own document."""
     _, e = bench.level()
 
     def sent() -> dict[str, Any]:
-        return dict(does(bench, lambda work: omitted_values(work, next(iter(work.rows.values())), E)))
+        return dict(
+            in_unit_of_work(bench, lambda work: omitted_values(work, next(iter(work.rows.values())), E))
+        )
 
-    shown = known(bench)
+    remote = stored_fields(bench)
     assert sent() == {}
     bench.context.watch.doubts = {(*POLICY, "email"): {e}}
-    assert sent() == {"email": shown["email"]}
-    finds(bench, LOST, msgspec.structs.replace(LOST, what="renamed", field="email", to="mail"))
-    assert sent() == {"phone": shown["phone"]}
+    assert sent() == {"email": remote["email"]}
+    record_findings(bench, LOST, msgspec.structs.replace(LOST, what="renamed", field="email", to="mail"))
+    assert sent() == {"phone": remote["phone"]}
     bench.database.do(lambda tx: tx.execute("UPDATE drift SET field = 'patronymic' WHERE what = 'lost'"))
-    assert sent() == ({} if shown["patronymic"] is None else {"patronymic": shown["patronymic"]})
+    assert sent() == ({} if remote["patronymic"] is None else {"patronymic": remote["patronymic"]})
 
 
-def test_of_a_record_that_cannot_be_read_no_value_is_known(bench: Bench) -> None:
+def test_unread_record_has_no_omitted_values(bench: Bench) -> None:
     bench.enter(G)
     bench.sees()
-    finds(bench, LOST)
-    assert does(bench, lambda work: omitted_values(work, work.rows[1], E)) == {}
+    record_findings(bench, LOST)
+    assert in_unit_of_work(bench, lambda work: omitted_values(work, work.rows[1], E)) == {}
 
 
 @pytest.mark.parametrize(
@@ -303,57 +309,55 @@ def test_of_a_record_that_cannot_be_read_no_value_is_known(bench: Bench) -> None
         ("policy_number", "put", True),
     ],
 )
-def test_only_a_write_that_would_be_incomplete_waits(
-    bench: Bench, field: str | None, op: str, waits: bool
-) -> None:
+def test_only_incomplete_writes_wait(bench: Bench, field: str | None, op: str, waits: bool) -> None:
     if field is not None:
         bench.context.watch.hold((E, "visit"), field)
     assert must_wait(bench.context, "visit", E, op) is waits
     assert not must_wait(bench.context, "visit", G, op)
 
 
-# ---------------------------------------------------------------- the end
+# ---------------------------------------------------------------- ending a hold
 @pytest.fixture
 def begun(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
-    """Each field that is carried again, and since when its records are merged again."""
+    """Record each released field and the time from which its records are merged again."""
     calls: list[tuple[Any, ...]] = []
     monkeypatch.setattr(held_releases, "start_release", lambda _, *call: calls.append(call))
     return calls
 
 
-def releases(bench: Bench) -> None:
-    does(bench, lambda work: release_fields(work, drift.standing(work.tx), "ivanov"))
+def release_all(bench: Bench) -> None:
+    in_unit_of_work(bench, lambda work: release_fields(work, drift.standing(work.tx), "ivanov"))
 
 
-def test_the_end_of_a_hold_is_told_and_its_records_are_merged_again(
-    bench: Bench, begun: list[tuple[Any, ...]]
-) -> None:
-    finds(bench, LOST, NEW)
+def test_release_is_reported_and_records_are_merged_again(bench: Bench, begun: list[tuple[Any, ...]]) -> None:
+    record_findings(bench, LOST, NEW)
     bench.context.watch.back[*POLICY, "phone"] = {"ref"}
     found_at = bench.clock.at
     bench.clock.at += 60.0
-    releases(bench)
+    release_all(bench)
     assert entry(bench)["drift-ended"] == "emias policy phone ivanov, emias policy fax ivanov"
-    assert (standing(bench), bench.context.watch.held, bench.context.watch.back) == ([], {}, {})
+    assert (open_findings(bench), bench.context.watch.held, bench.context.watch.back) == ([], {}, {})
     assert events(bench) == [("drift", "MM-DRIFT-LOST"), ("drift-ok", "MM-DRIFT-LOST")]
     assert begun == [(E, "policy", "phone", found_at - drift.UNNOTICED)]
 
 
-def test_a_hold_that_ends_within_its_page_calls_nobody(bench: Bench, begun: list[tuple[Any, ...]]) -> None:
-    """A single odd record among right ones."""
+def test_hold_released_within_its_page_raises_no_alert(bench: Bench, begun: list[tuple[Any, ...]]) -> None:
+    """This is the case of a single anomalous record among valid ones."""
 
     def act(work: UnitOfWork) -> None:
         record_finding(work, POLICY, LOST)
         release_fields(work, drift.standing(work.tx), "back")
 
-    does(bench, act)
+    in_unit_of_work(bench, act)
     assert events(bench) == []
     assert begun == [(E, "policy", "phone", bench.clock.at)]
 
 
-# ---------------------------------------------------------------- other processes, and a start
-def note(bench: Bench, field: str, *, kind: str = "policy", risk: str = "breaking", place: str = "") -> None:
-    """A finding of another process, or of one that has ended."""
+# ---------------------------------------------------------------- other processes and startup
+def store_finding(
+    bench: Bench, field: str, *, kind: str = "policy", risk: str = "breaking", place: str = ""
+) -> None:
+    """Store a finding as if another process, or an earlier run, had recorded it."""
     one = Drifted(
         id=0, system="emias", kind=kind, field=field, at=field, what="lost", risk=risk, moved_to="",
         formats="",
@@ -363,26 +367,26 @@ def note(bench: Bench, field: str, *, kind: str = "policy", risk: str = "breakin
 
 
 @pytest.mark.parametrize("learn", [reload_holds, restore_holds])
-def test_holds_are_learned_from_the_state(bench: Bench, learn: Callable[..., None]) -> None:
+def test_holds_are_loaded_from_database(bench: Bench, learn: Callable[..., None]) -> None:
     for field in ("phone", "email"):
-        note(bench, field)
-    note(bench, "last_name", risk="safe")
+        store_finding(bench, field)
+    store_finding(bench, "last_name", risk="safe")
     if learn is reload_holds:
-        note(bench, "phone", kind="unknown")
-        bench.context.watch.hold(POLICY, "sex")  # somebody has let it go meanwhile
+        store_finding(bench, "phone", kind="unknown")
+        bench.context.watch.hold(POLICY, "sex")  # released elsewhere in the meantime
         bench.database.do(lambda tx: reload_holds(tx, bench.context))
     else:
-        does(bench, restore_holds)
+        in_unit_of_work(bench, restore_holds)
     assert bench.context.watch.held == {POLICY: {"phone", "email"}}
 
 
-def test_a_changed_mapping_ends_a_hold_at_the_start(bench: Bench) -> None:
-    """Also that of a kind which is no longer carried; a record that had kept the field is read again."""
+def test_changed_mapping_ends_hold_at_startup(bench: Bench) -> None:
+    """Holds of kinds that are no longer synchronized end too. A record with a held value is read again."""
     _, e = bench.level()
-    note(bench, "phone", place="another place")
-    note(bench, "email", risk="safe", place="another place")
-    note(bench, "phone", kind="unknown")
-    note(bench, "last_name")
+    store_finding(bench, "phone", place="another place")
+    store_finding(bench, "email", risk="safe", place="another place")
+    store_finding(bench, "phone", kind="unknown")
+    store_finding(bench, "last_name")
     doc = {name: value for name, value in bench.shown(E).items() if name != "phone"}
     bench.context.watch.doubts = {(*POLICY, "phone"): {e}, (*POLICY, "email"): {e}}
 
@@ -393,7 +397,7 @@ def test_a_changed_mapping_ends_a_hold_at_the_start(bench: Bench) -> None:
         restore_holds(work)
 
     bench.database.do(start)
-    assert ([one.field for one in standing(bench)], bench.context.watch.held) == (
+    assert ([one.field for one in open_findings(bench)], bench.context.watch.held) == (
         ["last_name"],
         {POLICY: {"last_name"}},
     )
@@ -401,8 +405,8 @@ def test_a_changed_mapping_ends_a_hold_at_the_start(bench: Bench) -> None:
     assert (bench.row.pair.emias.now, bench.context.watch.doubts) == (None, {(*POLICY, "email"): {e}})
 
 
-def test_a_start_without_news_writes_nothing(bench: Bench) -> None:
-    note(bench, "phone")
+def test_startup_without_changes_writes_nothing(bench: Bench) -> None:
+    store_finding(bench, "phone")
 
     def entries(tx: Transaction) -> int:
         return int(tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])

@@ -1,4 +1,4 @@
-"""Records held for showing another patient: told once, and let go only by what shows the right one."""
+"""Records quarantined for a wrong patient: reported once, and released only by a correct version."""
 
 from __future__ import annotations
 
@@ -47,48 +47,48 @@ def hold(bench: Bench, pair: int) -> None:
 
 
 def visit(bench: Bench) -> PairRow:
-    """A visit of Gosuslugi that EMIAS lacks."""
+    """Create a Gosuslugi visit that is missing from EMIAS."""
     bench.portals[G].put("visit", bench.people.document("visit", G, bench.people.fresh("visit", NUMBER)))
     bench.finish(bench.poll(G, "visit"))
     return bench.row
 
 
-def reads(bench: Bench, row: PairRow, side: Side = G) -> MappedObservation:
+def read_record(bench: Bench, row: PairRow, side: Side = G) -> MappedObservation:
     return bench.context.map_observation(
         bench.portals[side].seen(row.pair.kind, str(row.pair.side(side).ref))
     )
 
 
-def test_an_incident_is_told_once(bench: Bench) -> None:
+def test_incident_is_reported_once(bench: Bench) -> None:
     hold(bench, visit(bench).pair.id)
-    told = [row[2] for row in bench.database.look(lambda tx: events.events_after(tx, 0))]
-    assert told.count("quarantined") == 1
+    event_names = [row[2] for row in bench.database.look(lambda tx: events.events_after(tx, 0))]
+    assert event_names.count("quarantined") == 1
 
 
-def test_a_notice_about_an_unknown_or_ended_record_holds_nothing(bench: Bench) -> None:
+def test_webhook_for_unknown_or_closed_record_quarantines_nothing(bench: Bench) -> None:
     g, _ = bench.level()
     assert not bench.database.do(lambda tx: quarantine_ref(tx, bench.context, "policy", G, "unknown"))
     bench.database.do(lambda tx: tx.execute("UPDATE pair SET state = 'closed'"))
     assert not bench.database.do(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
 
 
-def test_a_notice_of_a_mix_up_holds_the_record(bench: Bench) -> None:
+def test_mix_up_in_webhook_quarantines_record(bench: Bench) -> None:
     g, _ = bench.level()
     assert bench.database.do(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
     assert bench.row.state == PairState.QUARANTINED
 
 
-# ---------------------------------------------------------------- once after an update
-def reads_former(bench: Bench) -> tuple[int, str | None]:
-    """One part at EMIAS: how many records were asked for, and where to go on."""
-    asked = 0
+# ---------------------------------------------------------------- one-time read after an upgrade
+def read_legacy_batch(bench: Bench) -> tuple[int, str | None]:
+    """Process one EMIAS batch. Return the number of records read and the saved position."""
+    read_count = 0
     task = bench.begin("former", read_legacy_quarantined(bench.context, bench.database, bench.pollers[E]))
     while bench.step(task):
-        asked += task.at is not None and task.at.call == "read" and task.at.before
-    return asked, bench.database.look(lambda tx: settings.setting(tx, "quarantine_read.emias"))
+        read_count += task.at is not None and task.at.call == "read" and task.at.before
+    return read_count, bench.database.look(lambda tx: settings.setting(tx, "quarantine_read.emias"))
 
 
-def test_what_a_former_release_has_held_is_read_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_legacy_quarantined_records_are_read_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quarantined, "BATCH_SIZE", 1)
     bench.level()
     bench.enter(G, "7756410834100001")
@@ -96,27 +96,27 @@ def test_what_a_former_release_has_held_is_read_once(bench: Bench, monkeypatch: 
     first, second = (row.pair.id for row in bench.rows())
     for pair in (first, second):
         hold(bench, pair)
-    assert reads_former(bench) == (1, str(first))
-    assert reads_former(bench) == (1, str(second))
-    assert reads_former(bench) == (0, "done")
-    assert reads_former(bench) == (0, "done")
+    assert read_legacy_batch(bench) == (1, str(first))
+    assert read_legacy_batch(bench) == (1, str(second))
+    assert read_legacy_batch(bench) == (0, "done")
+    assert read_legacy_batch(bench) == (0, "done")
 
 
-def test_a_record_that_cannot_be_read_now_is_left_out(bench: Bench) -> None:
+def test_temporarily_unreadable_record_is_skipped(bench: Bench) -> None:
     _, e = bench.level()
     hold(bench, bench.row.pair.id)
-    bench.pollers[E].resting.now = lambda: {("policy", e)}  # type: ignore[method-assign]  # it was refused
-    assert reads_former(bench) == (0, str(bench.row.pair.id))
+    bench.pollers[E].resting.now = lambda: {("policy", e)}  # type: ignore[method-assign]  # read rejected
+    assert read_legacy_batch(bench) == (0, str(bench.row.pair.id))
 
 
 @pytest.mark.parametrize(
     ("presence", "held", "left"),
     [("gone", True, None), ("here", True, Hold.QUARANTINED), ("gone", False, Hold.SURPLUS)],
 )
-def test_a_quarantine_ends_with_its_record(
+def test_quarantine_ends_when_record_is_deleted(
     bench: Bench, presence: str, held: bool, left: Hold | None
 ) -> None:
-    """Also one that was deleted while a former release held it."""
+    """This includes a record that was deleted while an earlier release had quarantined it."""
     bench.level()
     hold(bench, 1)
 
@@ -135,22 +135,24 @@ def test_a_quarantine_ends_with_its_record(
 
 
 def refs(bench: Bench) -> set[Side]:
-    """At which sides the pair has a record to be read."""
+    """Return the sides on which the pair has a record to read."""
     return {side for side, _, _ in bench.database.look(lambda tx: refs_of(tx, bench.context, [1]))}
 
 
 @pytest.mark.parametrize("shown", ["right", "unreadable", "nothing"])
-def test_a_held_visit_goes_on_once_it_shows_its_patient(bench: Bench, shown: str) -> None:
+def test_quarantined_visit_is_released_once_patient_matches(bench: Bench, shown: str) -> None:
     row = visit(bench)
     hold(bench, row.pair.id)
-    seen = [reads(bench, row)] if shown != "nothing" else []
-    for one in seen if shown == "unreadable" else ():
+    mapped = [read_record(bench, row)] if shown != "nothing" else []
+    for one in mapped if shown == "unreadable" else ():
         one.patient_index = None
-    released = bench.database.do(lambda tx: release_corrected(tx, bench.context, [row.pair.id], seen, "way"))
+    released = bench.database.do(
+        lambda tx: release_corrected(tx, bench.context, [row.pair.id], mapped, "way")
+    )
     assert (released, bench.row.pair.hold) == ((1, None) if shown == "right" else (0, Hold.QUARANTINED))
 
 
-def test_another_hold_does_not_end_by_a_read(bench: Bench) -> None:
+def test_read_does_not_end_other_holds(bench: Bench) -> None:
     row = visit(bench)
 
     def change(tx: Transaction) -> None:
@@ -159,24 +161,26 @@ def test_another_hold_does_not_end_by_a_read(bench: Bench) -> None:
         work.rows[row.pair.id].pair.hold = Hold.SURPLUS
         work.dirty.add(row.pair.id)
         work.commit()
-        release_corrected(tx, bench.context, [row.pair.id], [seen], "way")
+        release_corrected(tx, bench.context, [row.pair.id], [mapped], "way")
 
-    seen = reads(bench, row)
+    mapped = read_record(bench, row)
     bench.database.do(change)
     assert bench.row.pair.hold == Hold.SURPLUS
 
 
-def test_only_a_person_lets_a_held_policy_go(bench: Bench) -> None:
+def test_only_operator_releases_quarantined_policy(bench: Bench) -> None:
     bench.level()
     row = bench.row
     hold(bench, row.pair.id)
-    seen = [reads(bench, row, side) for side in (G, E)]
-    assert bench.database.do(lambda tx: release_corrected(tx, bench.context, [row.pair.id], seen, "way")) == 0
+    mapped = [read_record(bench, row, side) for side in (G, E)]
+    assert (
+        bench.database.do(lambda tx: release_corrected(tx, bench.context, [row.pair.id], mapped, "way")) == 0
+    )
     assert bench.row.state == PairState.QUARANTINED
 
 
-def test_what_has_no_hour_waits_for_none(bench: Bench) -> None:
-    """A policy has none, and of an unlinked visit nothing is known."""
+def test_record_without_time_slot_does_not_wait_for_one(bench: Bench) -> None:
+    """A policy has no time slot, and the slot of an unlinked visit is unknown."""
     bench.enter(G)
     bench.sees(G)
 

@@ -1,4 +1,4 @@
-"""Whose a record is: what counts as another patient's, and what may be written."""
+"""The patient guard: which records belong to another patient, and which writes are allowed."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from unit.sync.pairs.test_replanning import ANNA, BORIS, E, G, example, here, level, pair, sent, state, work
 
 __all__ = ["state", "work"]  # fixtures
-STRANGER: dict[str, Any] = {
+OTHER_PERSON: dict[str, Any] = {
     "policy_number": BORIS, "last_name": "Чайкин", "first_name": "Борис", "patronymic": "Ильич",
     "birth_date": "1990-07-01", "snils": "08765430300", "sex": "male",
 }  # fmt: skip
 BAD = (Problem("phone", "format", "text"),)
 
 
-def seen(
+def next_version(
     work: UnitOfWork, kind: str, *, version: int = 2, side: Side = E, **changes: Any
 ) -> MappedObservation:
-    """The next version of a record, with these changes."""
+    """Return the next version of a record, with the given changes."""
     fields = example(kind, **changes)
     return MappedObservation(
         Observation(side=side, kind=kind, ref="e", version=version, doc={}),
@@ -43,79 +43,82 @@ def seen(
     )
 
 
-# ---------------------------------------------------------------- what is seen
-def test_a_visit_that_names_somebody_else_shows_another_patient(work: UnitOfWork) -> None:
+# ---------------------------------------------------------------- incoming records
+def test_visit_with_other_policy_number_is_other_patient(work: UnitOfWork) -> None:
     row = level(work, "visit")
-    assert not refers_to_other_patient(work, row, seen(work, "visit"))
-    other = seen(work, "visit", policy_number=BORIS)
+    assert not refers_to_other_patient(work, row, next_version(work, "visit"))
+    other = next_version(work, "visit", policy_number=BORIS)
     assert refers_to_other_patient(work, row, other)
-    assert not refers_to_other_patient(work, row, seen(work, "visit", policy_number=BORIS, version=0)), (
-        "whose it was"
-    )
-    assert not refers_to_other_patient(work, row, seen(work, "visit", policy_number=None))
+    assert not refers_to_other_patient(
+        work, row, next_version(work, "visit", policy_number=BORIS, version=0)
+    ), "an older version is ignored"
+    assert not refers_to_other_patient(work, row, next_version(work, "visit", policy_number=None))
     row.patient_index = None
     assert not refers_to_other_patient(work, row, other)
 
 
-def test_a_policy_shows_another_person_by_more_than_its_number(work: UnitOfWork) -> None:
+def test_changed_number_alone_does_not_make_policy_another_person(work: UnitOfWork) -> None:
     row = level(work)
-    other = seen(work, "policy", **STRANGER)
+    other = next_version(work, "policy", **OTHER_PERSON)
     assert refers_to_other_patient(work, row, other)
-    assert not refers_to_other_patient(work, row, seen(work, "policy", policy_number=BORIS))
+    assert not refers_to_other_patient(work, row, next_version(work, "policy", policy_number=BORIS))
     row.pair.hold = Hold.IDENTITY
-    assert not refers_to_other_patient(work, row, other), "that is the question"
+    assert not refers_to_other_patient(work, row, other), "the identity is already under review"
     row.pair.hold, row.pair.emias.now = None, None
     assert not refers_to_other_patient(work, row, other)
     organization = level(work, "organization")
-    assert not refers_to_other_patient(work, organization, seen(work, "organization", oid="1.2"))
+    assert not refers_to_other_patient(work, organization, next_version(work, "organization", oid="1.2"))
 
 
-def test_only_a_policy_is_a_person(work: UnitOfWork) -> None:
-    """A kind of your own may be a register of rooms and who sits there."""
-    row, other = level(work, "organization"), seen(work, "organization", **STRANGER)
+def test_only_policies_are_compared_as_people(work: UnitOfWork) -> None:
+    """A custom kind may contain names without describing a patient, such as a list of rooms and staff."""
+    row, other = level(work, "organization"), next_version(work, "organization", **OTHER_PERSON)
     row.pair.emias.now = example("policy")
     assert not refers_to_other_patient(work, row, other)
 
 
 @pytest.mark.parametrize("how", ["vouched", "gone", "unreadable"])
-def test_of_some_policies_nobody_can_say_whose_they_are(work: UnitOfWork, how: str) -> None:
-    row, other = level(work), seen(work, "policy", **STRANGER)
+def test_approved_deleted_or_invalid_policy_is_not_compared(work: UnitOfWork, how: str) -> None:
+    row, other = level(work), next_version(work, "policy", **OTHER_PERSON)
     other.vouched = how == "vouched"
     if how == "gone":
         other.reading = None
     elif how == "unreadable":
-        other.reading = Reading(example("policy", **STRANGER), BAD)
+        other.reading = Reading(example("policy", **OTHER_PERSON), BAD)
     assert not refers_to_other_patient(work, row, other)
 
 
-def test_a_changed_number_alone_is_a_correction() -> None:
+def test_changed_number_alone_is_a_correction() -> None:
     assert not is_other_person(example("policy"), example("policy", policy_number=BORIS))
-    nobody = dict.fromkeys(("last_name", "first_name", "patronymic", "birth_date", "snils", "sex"))
-    assert not is_other_person(nobody | {"policy_number": ANNA}, nobody | {"policy_number": BORIS})
-    assert is_other_person(example("policy"), example("policy", **STRANGER))
+    anonymous = dict.fromkeys(("last_name", "first_name", "patronymic", "birth_date", "snils", "sex"))
+    assert not is_other_person(anonymous | {"policy_number": ANNA}, anonymous | {"policy_number": BORIS})
+    assert is_other_person(example("policy"), example("policy", **OTHER_PERSON))
 
 
-# ---------------------------------------------------------------- two records that meet
-def meets(work: UnitOfWork, kind: str = "policy", **more: Any) -> PairRow:
-    """Anna's record at Gosuslugi, which another one of EMIAS joins."""
+# ---------------------------------------------------------------- matching two records
+def half_pair(work: UnitOfWork, kind: str = "policy", **more: Any) -> PairRow:
+    """Return a pair with Anna's Gosuslugi record, ready to be matched with an EMIAS record."""
     return pair(work, kind, plan=False, gosuslugi=here("g", example(kind), settled=None), **more)
 
 
-def test_records_that_may_be_two_peoples_are_held(work: UnitOfWork) -> None:
-    row, other = meets(work), seen(work, "policy", **STRANGER | {"policy_number": ANNA})
-    check_same_person(work, row, seen(work, "policy"))
+def test_records_of_possibly_different_people_are_held(work: UnitOfWork) -> None:
+    row, other = half_pair(work), next_version(work, "policy", **OTHER_PERSON | {"policy_number": ANNA})
+    check_same_person(work, row, next_version(work, "policy"))
     assert (row.pair.hold, work._events) == (None, set())
     check_same_person(work, row, other)
     assert (row.pair.hold, work._events) == (Hold.IDENTITY, {("ambiguous", "emias", "policy", "MM-IDENTITY")})
 
 
 @pytest.mark.parametrize("how", ["deleted", "unreadable", "no record", "a visit"])
-def test_where_there_is_nothing_to_compare_nobody_is_asked(work: UnitOfWork, how: str) -> None:
-    row, other = meets(work, "visit" if how == "a visit" else "policy"), seen(work, "policy", **STRANGER)
+def test_no_review_if_there_is_nothing_to_compare(work: UnitOfWork, how: str) -> None:
+    row, other = (
+        half_pair(work, "visit" if how == "a visit" else "policy"),
+        next_version(work, "policy", **OTHER_PERSON),
+    )
     if how == "deleted":
         other.reading = None
     elif how == "unreadable":
-        other.reading = Reading(example("policy", **STRANGER), BAD)
+        other.reading = Reading(example("policy", **OTHER_PERSON), BAD)
     elif how == "no record":
         row.pair.gosuslugi.presence = Presence.GONE
     check_same_person(work, row, other)
@@ -132,10 +135,10 @@ def test_where_there_is_nothing_to_compare_nobody_is_asked(work: UnitOfWork, how
         ({"settled": True}, True, False),
     ],
 )
-def test_a_record_that_can_be_read_at_last_is_compared_once(
+def test_record_that_becomes_valid_is_compared_once(
     work: UnitOfWork, change: dict[str, Any], first: bool, asked: bool
 ) -> None:
-    row, other = meets(work), seen(work, "policy", **STRANGER)
+    row, other = half_pair(work), next_version(work, "policy", **OTHER_PERSON)
     row.pair.hold = change.get("hold")
     other.vouched = "vouched" in change
     if "settled" in change:
@@ -149,12 +152,12 @@ def test_a_record_that_can_be_read_at_last_is_compared_once(
     [
         (Hold.IDENTITY, {}, {}, None),
         (Hold.SURPLUS, {}, {}, Hold.SURPLUS),
-        (Hold.IDENTITY, STRANGER, {}, Hold.IDENTITY),
+        (Hold.IDENTITY, OTHER_PERSON, {}, Hold.IDENTITY),
         (Hold.IDENTITY, None, {}, Hold.IDENTITY),
         (Hold.IDENTITY, {}, None, Hold.IDENTITY),
     ],
 )
-def test_a_mended_record_ends_the_question(
+def test_corrected_record_ends_identity_hold(
     work: UnitOfWork, hold: Hold, emias: Any, gosuslugi: Any, left: Hold | None
 ) -> None:
     sides = [None if one is None else example("policy", **one) for one in (gosuslugi, emias)]
@@ -165,19 +168,19 @@ def test_a_mended_record_ends_the_question(
     assert row.pair.hold == left
 
 
-# ---------------------------------------------------------------- what a write is answered with
-def test_an_answer_may_show_somebody_elses_record(work: UnitOfWork) -> None:
-    row, stranger = level(work), Reading(example("policy", **STRANGER), ())
-    assert not response_has_other_patient(row, E, stranger), "nothing was asked"
+# ---------------------------------------------------------------- write responses
+def test_response_with_other_patient_is_detected(work: UnitOfWork) -> None:
+    row, other_reading = level(work), Reading(example("policy", **OTHER_PERSON), ())
+    assert not response_has_other_patient(row, E, other_reading), "no write is pending"
     row.pair.emias.sent = sent("put", phone="1")
-    assert response_has_other_patient(row, E, stranger)
+    assert response_has_other_patient(row, E, other_reading)
     assert not response_has_other_patient(row, E, Reading(example("policy"), ()))
     assert not response_has_other_patient(row, E, None)
-    assert not response_has_other_patient(row, E, Reading(example("policy", **STRANGER), BAD))
+    assert not response_has_other_patient(row, E, Reading(example("policy", **OTHER_PERSON), BAD))
 
 
-def test_a_create_is_answered_with_the_number_that_was_sent(work: UnitOfWork) -> None:
-    """However alike two people are; a change may have corrected the number meanwhile."""
+def test_create_response_must_contain_sent_number(work: UnitOfWork) -> None:
+    """This applies however similar two people are. During an update, the number may have been corrected."""
     row = pair(work, "policy", plan=False)
     other = Reading(example("policy", policy_number=BORIS), ())
     row.pair.emias.sent = sent("create", **example("policy"))
@@ -188,53 +191,53 @@ def test_a_create_is_answered_with_the_number_that_was_sent(work: UnitOfWork) ->
     assert not response_has_other_patient(row, E, other)
 
 
-# ---------------------------------------------------------------- what is sent
+# ---------------------------------------------------------------- outgoing writes
 def is_for(work: UnitOfWork, row: PairRow, doc: Any) -> bool:
     kind = work.context.kind(row.pair.kind)
     return is_for_this_patient(work, row, kind, G, doc)
 
 
-def written(work: UnitOfWork, kind: str, **changes: Any) -> Any:
+def document(work: UnitOfWork, kind: str, **changes: Any) -> Any:
     return work.context.mappings[kind].write(G, example(kind, **changes), None)
 
 
-def test_a_write_names_the_patient_of_its_pair(work: UnitOfWork) -> None:
+def test_write_must_refer_to_patient_of_pair(work: UnitOfWork) -> None:
     row = level(work, "visit")
-    assert is_for(work, row, written(work, "visit"))
+    assert is_for(work, row, document(work, "visit"))
     assert is_for(work, row, None)
-    assert not is_for(work, row, written(work, "visit", policy_number=BORIS))
-    assert not is_for(work, row, written(work, "visit", policy_number=BORIS) | {"Номер полиса": None})
+    assert not is_for(work, row, document(work, "visit", policy_number=BORIS))
+    assert not is_for(work, row, document(work, "visit", policy_number=BORIS) | {"Номер полиса": None})
     row.pair.emias.now = example("visit", policy_number=BORIS)
-    assert not is_for(work, row, written(work, "visit")), "one of its records is another's"
+    assert not is_for(work, row, document(work, "visit")), "one record belongs to another patient"
     row.pair.emias.now, row.patient_index = example("visit"), None
-    assert not is_for(work, row, written(work, "visit"))
+    assert not is_for(work, row, document(work, "visit"))
 
 
-def test_a_policy_is_written_with_a_number_that_it_has(work: UnitOfWork) -> None:
+def test_policy_write_must_use_one_of_its_numbers(work: UnitOfWork) -> None:
     row = level(work)
-    assert is_for(work, row, written(work, "policy"))
-    assert not is_for(work, row, written(work, "policy", policy_number=BORIS))
+    assert is_for(work, row, document(work, "policy"))
+    assert not is_for(work, row, document(work, "policy", policy_number=BORIS))
     assert is_for(work, row, None)
     row.pair.emias.now = row.pair.gosuslugi.now = None
-    assert is_for(work, row, written(work, "policy")), "known by its former number"
-    assert not is_for(work, row, written(work, "policy") | {"Номер полиса": None})
-    assert not is_for(work, row, written(work, "policy", policy_number=BORIS))
+    assert is_for(work, row, document(work, "policy")), "known by its previous number"
+    assert not is_for(work, row, document(work, "policy") | {"Номер полиса": None})
+    assert not is_for(work, row, document(work, "policy", policy_number=BORIS))
     row.pair.emias.now, row.patient_index = example("policy"), None
-    assert is_for(work, row, written(work, "policy")), "as the other side shows it"
+    assert is_for(work, row, document(work, "policy")), "matches the other side"
     row.pair.emias.now = None
-    assert is_for(work, row, None), "a delete names nobody"
+    assert is_for(work, row, None), "a delete refers to no patient"
 
 
-def test_what_is_nobodys_is_written_in_any_case(work: UnitOfWork) -> None:
+def test_non_personal_record_is_always_allowed(work: UnitOfWork) -> None:
     row = level(work, "organization")
-    assert is_for(work, row, written(work, "organization", oid="1.2"))
+    assert is_for(work, row, document(work, "organization", oid="1.2"))
     row.pair.gosuslugi.now = None
     assert is_for(work, row, None)
     row.pair.emias.now = None
-    assert is_for(work, row, written(work, "organization"))
+    assert is_for(work, row, document(work, "organization"))
 
 
-def test_an_incident_is_told_once(work: UnitOfWork) -> None:
+def test_incident_is_reported_once(work: UnitOfWork) -> None:
     row = level(work)
     quarantine(work, row, E)
     assert (row.pair.hold, row.state, work.journal_fields) == (

@@ -1,6 +1,4 @@
-"""Whose record it is: what shows another patient stands still,
-and nothing of it crosses (rule: patient-stays).
-"""
+"""A record that refers to another patient is quarantined and never propagated (rule: patient-stays)."""
 
 from __future__ import annotations
 
@@ -52,7 +50,7 @@ def result(number: str, document: str) -> dict[str, Any]:
 
 
 async def people(here: Town, *numbers: str) -> dict[str, dict[Side, str]]:
-    """Policies at both sides, linked: number -> side -> ref."""
+    """Create and link policies in both systems. Return their IDs by policy number and side."""
     refs = {
         number: {side: here.systems[side].put("policy", policy(side, number)) for side in BOTH}
         for number in numbers
@@ -62,12 +60,12 @@ async def people(here: Town, *numbers: str) -> dict[str, dict[Side, str]]:
     return refs
 
 
-async def told(here: Town) -> list[str]:
+async def event_labels(here: Town) -> list[str]:
     return [f"{row[2]} {row[5]}" for row in await here.database.read(lambda tx: events.events_after(tx, 0))]
 
 
 def app_of(here: Town) -> Any:
-    """What the operation asks of an app."""
+    """Return a stub with the application attributes that the operation uses."""
     return SimpleNamespace(
         context=here.context,
         database=here.database,
@@ -77,7 +75,7 @@ def app_of(here: Town) -> Any:
     )
 
 
-async def let_go(here: Town, kind: str, key: str) -> tuple[int, Any]:
+async def release_pair(here: Town, kind: str, key: str) -> tuple[int, Any]:
     return await operate(app_of(here), "pairs.release", {"kind": kind, "key": key})
 
 
@@ -85,8 +83,8 @@ def bodies(here: Town, side: Side, kind: str) -> str:
     return str([here.systems[side].doc(kind, ref) for ref in here.systems[side].refs(kind)])
 
 
-# ---------------------------------------------------------------- somebody else's record
-async def test_another_patient_in_a_page_is_quarantined(tmp_path: Path) -> None:
+# ---------------------------------------------------------------- another patient's record
+async def test_other_patient_in_page_is_quarantined(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         await people(here, ANNA, BORIS)
         annas, boriss = (
@@ -99,18 +97,18 @@ async def test_another_patient_in_a_page_is_quarantined(tmp_path: Path) -> None:
         here.emias.mixes_up("result", annas, boriss)
         await here.settles()
         assert await here.states("result") == {"quarantined": 1, "level": 1}
-        assert "quarantined MM-OTHER-PERSON" in await told(here)
+        assert "quarantined MM-OTHER-PERSON" in await event_labels(here)
         assert len(here.gosuslugi.written()) == before
         here.emias.sorts_itself_out()
         here.emias.edit("result", annas, conclusion="ещё новее")
         await here.settles()
         assert len(here.gosuslugi.written()) == before
-        assert (await let_go(here, "result", "d-1"))[0] == 0
+        assert (await release_pair(here, "result", "d-1"))[0] == 0
         assert await here.states("result") == {"level": 2}
         assert "ещё новее" in bodies(here, G, "result")
 
 
-async def test_a_mix_up_that_lasts_holds_again(tmp_path: Path) -> None:
+async def test_persistent_mix_up_is_quarantined_again(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         await people(here, ANNA, BORIS)
         annas, boriss = (
@@ -121,12 +119,12 @@ async def test_a_mix_up_that_lasts_holds_again(tmp_path: Path) -> None:
         here.emias.edit("result", annas, conclusion="новое")
         here.emias.mixes_up("result", annas, boriss)
         await here.settles()
-        assert (await let_go(here, "result", "d-1"))[0] == 1
+        assert (await release_pair(here, "result", "d-1"))[0] == 1
         assert await here.states("result") == {"quarantined": 1, "level": 1}
 
 
 @pytest.mark.parametrize("keep_id", [True, False])
-async def test_another_patient_in_an_answer_is_quarantined(tmp_path: Path, keep_id: bool) -> None:
+async def test_other_patient_in_response_is_quarantined(tmp_path: Path, keep_id: bool) -> None:
     async with town(tmp_path) as here:
         refs = await people(here, ANNA, BORIS)
         here.emias.edit("policy", refs[ANNA][E], insurer={"code": "77008", "name": "Страхование"})
@@ -135,7 +133,7 @@ async def test_another_patient_in_an_answer_is_quarantined(tmp_path: Path, keep_
         await here.engine.deliverers[G].run_until_idle(0.1)
         assert await here.states("policy") == {"quarantined": 1, "level": 1}
         here.gosuslugi.sorts_itself_out()
-        assert (await let_go(here, "policy", ANNA))[0] == 0
+        assert (await release_pair(here, "policy", ANNA))[0] == 0
         await here.engine.deliverers[G].run_until_idle(100)
         assert await here.states("policy") == {"level": 2}
         assert "Страхование" not in str(here.gosuslugi.doc("policy", refs[BORIS][G]))
@@ -143,10 +141,10 @@ async def test_another_patient_in_an_answer_is_quarantined(tmp_path: Path, keep_
 
 
 @pytest.mark.parametrize(("booked_by", "his"), [("REGISTRY", "level"), ("?", "invalid")])
-async def test_another_patient_in_the_answer_to_a_create_is_quarantined(
+async def test_other_patient_in_create_response_is_quarantined(
     tmp_path: Path, booked_by: str, his: str
 ) -> None:
-    """Also where something else in that record cannot be read."""
+    """This also applies if another field of that record is invalid."""
     async with town(tmp_path) as here:
         await people(here, ANNA, BORIS)
         boriss = here.emias.put("visit", visit(E, BORIS) | {"source": booked_by})
@@ -163,10 +161,8 @@ async def test_another_patient_in_the_answer_to_a_create_is_quarantined(
         assert await here.states("visit") == {"quarantined": 1, his: 1}
 
 
-async def test_a_new_policy_is_not_taken_for_one_of_somebody_alike(tmp_path: Path) -> None:
-    """Two people without a SNILS, born on one day, whose names differ by a letter:
-    the number tells them apart.
-    """
+async def test_new_policy_is_not_confused_with_similar_person(tmp_path: Path) -> None:
+    """Only the number distinguishes two people with no SNILS, one birth date and nearly equal names."""
     async with town(tmp_path) as here:
         alike = {"snils": None, "phone": None, "email": None}
         hers = here.emias.put(
@@ -191,7 +187,7 @@ async def test_a_new_policy_is_not_taken_for_one_of_somebody_alike(tmp_path: Pat
         assert here.emias.doc("policy", hers) == before
 
 
-async def test_another_record_for_a_notice_is_quarantined(tmp_path: Path) -> None:
+async def test_other_record_for_webhook_is_quarantined(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await people(here, ANNA, BORIS)
         here.emias.mixes_up("policy", refs[ANNA][E], refs[BORIS][E], keep_id=False)
@@ -201,8 +197,8 @@ async def test_another_record_for_a_notice_is_quarantined(tmp_path: Path) -> Non
         assert await here.states("policy") == {"quarantined": 1, "level": 1}
 
 
-async def test_a_sealed_pair_never_sends_for_another(tmp_path: Path) -> None:
-    """The last look: whatever went wrong before it, a document about somebody else does not leave."""
+async def test_pair_never_sends_data_of_other_patient(tmp_path: Path) -> None:
+    """The final check before sending stops another patient's document, whatever went wrong earlier."""
     async with town(tmp_path) as here:
         await people(here, ANNA, BORIS)
         here.emias.put("result", result(ANNA, "d-1"))
@@ -222,22 +218,22 @@ async def test_a_sealed_pair_never_sends_for_another(tmp_path: Path) -> None:
         assert len(here.gosuslugi.written()) == before
 
 
-# ---------------------------------------------------------------- first meetings of policies
+# ---------------------------------------------------------------- first match of policies
 @pytest.mark.parametrize(
     "other",
     [
-        {"first_name": "Милана", "snils": None},  # a twin, under the wrong number
-        {"birth_date": "1960-01-02", "snils": None},  # a mother of the same name
+        {"first_name": "Милана", "snils": None},  # a twin with the wrong number
+        {"birth_date": "1960-01-02", "snils": None},  # a mother with the same name
         {"first_name": "Игорь", "birth_date": "2015-05-05", "snils": "08765430300", "sex": "male"},  # a child
-        {"last_name": "Синицына", "snils": None},  # nothing but number and birthday agree
+        {"last_name": "Синицына", "snils": None},  # only the number and birth date match
     ],
 )
-async def test_two_people_under_one_number_wait(tmp_path: Path, other: Fields) -> None:
+async def test_two_people_with_same_number_are_held(tmp_path: Path, other: Fields) -> None:
     async with town(tmp_path) as here:
-        mine, theirs = example("policy", policy_number=ANNA, **PEOPLE[ANNA]), PEOPLE[ANNA] | other
-        here.emias.put("policy", MAPPINGS["policy"].write(E, mine, None))
+        fields, overrides = example("policy", policy_number=ANNA, **PEOPLE[ANNA]), PEOPLE[ANNA] | other
+        here.emias.put("policy", MAPPINGS["policy"].write(E, fields, None))
         ref = here.gosuslugi.put(
-            "policy", MAPPINGS["policy"].write(G, mine | theirs | {"phone": "+79160000001"}, None)
+            "policy", MAPPINGS["policy"].write(G, fields | overrides | {"phone": "+79160000001"}, None)
         )
         await here.settles()
         assert await here.states("policy") == {"ambiguous": 1}
@@ -247,8 +243,8 @@ async def test_two_people_under_one_number_wait(tmp_path: Path, other: Fields) -
         assert await here.states("policy") == {"level": 1}
 
 
-async def test_whoever_stands_in_the_way_of_a_create_is_asked_about(tmp_path: Path) -> None:
-    """The look before a create finds somebody else under the number: it is not taken for ours."""
+async def test_other_person_blocking_create_requires_review(tmp_path: Path) -> None:
+    """The search before a create finds another person with that number and does not adopt the record."""
     async with town(tmp_path) as here:
         here.emias.put("policy", policy(E, ANNA))
         await here.engine.poll_once()
@@ -259,7 +255,7 @@ async def test_whoever_stands_in_the_way_of_a_create_is_asked_about(tmp_path: Pa
         assert (here.gosuslugi.written(), here.emias.written()) == ([], [])
 
 
-async def test_a_record_that_could_not_be_read_is_compared_later(tmp_path: Path) -> None:
+async def test_invalid_record_is_compared_once_valid(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         ref = here.emias.put("policy", policy(E, ANNA) | {"sex": "?"})
         other = example("policy", policy_number=ANNA, **PEOPLE[BORIS], phone="+79160000001")
@@ -272,8 +268,8 @@ async def test_a_record_that_could_not_be_read_is_compared_later(tmp_path: Path)
         assert (here.gosuslugi.written(), here.emias.written()) == ([], [])
 
 
-async def test_a_corrected_number_joins_no_two_people(tmp_path: Path) -> None:
-    """Two halves that come to show one number are one policy only where they are one person's."""
+async def test_corrected_number_does_not_merge_two_people(tmp_path: Path) -> None:
+    """Two records that end up with the same number are paired only if they describe the same person."""
     async with town(tmp_path, stage="observe") as here:
         ref = here.emias.put("policy", policy(E, ANNA))
         here.gosuslugi.put("policy", policy(G, BORIS))
@@ -284,8 +280,8 @@ async def test_a_corrected_number_joins_no_two_people(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["birth_date", "snils", "first_name", "last_name"])
-async def test_one_doubtful_field_is_a_conflict(tmp_path: Path, name: str) -> None:
-    """All else agrees: a question about that field, not about the person."""
+async def test_single_mismatched_field_is_a_conflict(tmp_path: Path, name: str) -> None:
+    """All other fields match, so the field needs review but the identity does not."""
     other = {
         "birth_date": "1985-03-16",
         "snils": "08765430300",
@@ -299,27 +295,25 @@ async def test_one_doubtful_field_is_a_conflict(tmp_path: Path, name: str) -> No
         )
         await here.settles()
         assert await here.states("policy") == {"conflict": 1}
-        (one,) = await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))
-        assert one.field == name
+        (conflict,) = await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))
+        assert conflict.field == name
 
 
-async def test_a_person_vouches_for_doubtful_policies(tmp_path: Path) -> None:
+async def test_operator_can_approve_ambiguous_policies(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         here.emias.put("policy", policy(E, ANNA))
         married = PEOPLE[ANNA] | {"last_name": "Орлова", "snils": None}
         here.gosuslugi.put("policy", MAPPINGS["policy"].write(G, example("policy") | married, None))
         await here.settles()
         assert await here.states("policy") == {"ambiguous": 1}
-        assert (await let_go(here, "policy", ANNA))[0] == 0
+        assert (await release_pair(here, "policy", ANNA))[0] == 0
         await here.settles()
         assert await here.states("policy") == {"conflict": 1}
 
 
-# ---------------------------------------------------------------- numbers that change
-async def test_a_new_number_keeps_its_person(tmp_path: Path) -> None:
-    """EMIAS corrects the ENP: link, results and erasure follow it,
-    by the former number and by the new one.
-    """
+# ---------------------------------------------------------------- changed policy numbers
+async def test_new_number_stays_with_same_person(tmp_path: Path) -> None:
+    """After EMIAS corrects the ENP, the link, results and erasure apply to both the old and new number."""
     async with town(tmp_path) as here:
         refs = await people(here, ANNA)
         first = here.emias.put("result", result(ANNA, "d-1"))
@@ -337,7 +331,7 @@ async def test_a_new_number_keeps_its_person(tmp_path: Path) -> None:
         assert await here.states("result") == {"no_consent": 2}
 
 
-async def test_a_former_number_still_finds_its_policy(tmp_path: Path) -> None:
+async def test_previous_number_still_finds_policy(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await people(here, ANNA)
         here.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
@@ -348,10 +342,8 @@ async def test_a_former_number_still_finds_its_policy(tmp_path: Path) -> None:
         assert sum((await here.states("policy")).values()) == 1
 
 
-async def test_a_number_of_two_people_leads_to_neither(tmp_path: Path) -> None:
-    """A merger undone: the former number is a policy of its own again,
-    and is no alias of the other's any more.
-    """
+async def test_reused_number_is_no_longer_an_alias(tmp_path: Path) -> None:
+    """After a merge is undone, the previous number is a separate policy again and no longer an alias."""
     async with town(tmp_path) as here:
         refs = await people(here, ANNA)
         here.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
@@ -367,7 +359,7 @@ async def test_a_number_of_two_people_leads_to_neither(tmp_path: Path) -> None:
         assert await here.database.read(lambda tx: patients.group(tx, index[CLARA])) == {index[CLARA]}
 
 
-async def test_a_correction_of_one_field_is_no_incident(tmp_path: Path) -> None:
+async def test_correction_of_one_field_is_not_an_incident(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await people(here, ANNA)
         here.emias.edit("policy", refs[ANNA][E], birthDate="1985-03-16")
@@ -376,12 +368,12 @@ async def test_a_correction_of_one_field_is_no_incident(tmp_path: Path) -> None:
         assert "16.03.1985" in bodies(here, G, "policy")
 
 
-def test_doubt_needs_two_records() -> None:
+def test_identity_check_requires_two_person_records() -> None:
     assert not patient.may_be_different_patients(True, None, PEOPLE[ANNA])
     assert not patient.may_be_different_patients(False, PEOPLE[ANNA], PEOPLE[BORIS])
 
 
-async def test_unlinked_records_are_sealed_too(tmp_path: Path) -> None:
+async def test_unlinked_records_are_also_quarantined(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         ref = here.emias.put("result", result(ANNA, "d-1"))
         other = here.emias.put("result", result(BORIS, "d-2"))
@@ -389,15 +381,13 @@ async def test_unlinked_records_are_sealed_too(tmp_path: Path) -> None:
         assert await here.states("result") == {"no_consent": 2}
         here.emias.edit("result", ref, conclusion="новое")
         here.emias.mixes_up("result", ref, other)
-        seen = [here.context.map_observation(here.emias.seen("result", ref))]
-        await here.database.write(lambda tx: ingest_mapped(tx, here.context, seen, act="test"))
+        mapped = [here.context.map_observation(here.emias.seen("result", ref))]
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, mapped, act="test"))
         assert await here.states("result") == {"no_consent": 1, "quarantined": 1}
 
 
-async def test_nothing_of_a_stranger_is_kept_when_a_link_opens_a_record(tmp_path: Path) -> None:
-    """Its version is known already, its body is read now:
-    what the system shows then may be another patient's.
-    """
+async def test_other_patient_data_is_not_stored_after_linking(tmp_path: Path) -> None:
+    """The body of a known version is read after linking, and may then belong to another patient."""
     async with town(tmp_path) as here:
         annas, boriss = (
             here.emias.put("result", result(ANNA, "d-1")),
@@ -414,6 +404,6 @@ async def test_nothing_of_a_stranger_is_kept_when_a_link_opens_a_record(tmp_path
         assert held.doc is None
         assert held.now is None
         here.emias.sorts_itself_out()
-        assert (await let_go(here, "result", "d-1"))[0] == 0
+        assert (await release_pair(here, "result", "d-1"))[0] == 0
         await here.settles()
         assert await here.states("result") == {"level": 2}

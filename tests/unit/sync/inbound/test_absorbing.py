@@ -1,4 +1,4 @@
-"""What follows from a page of records: what counts as news, and for whom."""
+"""Ingesting a page of records: what counts as a change, and which patient it belongs to."""
 
 from __future__ import annotations
 
@@ -31,15 +31,15 @@ from unit.sync.test_exchange_rules import LOST, NUMBER, Bench, E, G
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Flavour())
-    yield one
-    one.close()
+    item = Bench(tmp_path, Flavour())
+    yield item
+    item.close()
 
 
-def absorb(bench: Bench, seen: Observation, act: str, *, asked: bool = False) -> int:
-    understood = bench.context.map_observation(seen)
-    understood.asked = asked
-    return bench.database.do(lambda tx: ingest_mapped(tx, bench.context, [understood], act=act)).number
+def ingest_one(bench: Bench, seen: Observation, act: str, *, asked: bool = False) -> int:
+    mapped_record = bench.context.map_observation(seen)
+    mapped_record.asked = asked
+    return bench.database.do(lambda tx: ingest_mapped(tx, bench.context, [mapped_record], act=act)).number
 
 
 def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **fields: Any) -> Observation:
@@ -48,8 +48,8 @@ def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **fields: A
     return Observation(side=side, kind="visit", ref=ref, version=1, doc=doc)
 
 
-# ---------------------------------------------------------------- news
-def test_journal_has_the_pages_that_brought_something(bench: Bench) -> None:
+# ---------------------------------------------------------------- changes
+def test_only_pages_with_changes_are_journaled(bench: Bench) -> None:
     seen = bench.portals[G].seen("policy", bench.enter(G))
     for _ in range(2):
         bench.hears(seen)
@@ -58,14 +58,14 @@ def test_journal_has_the_pages_that_brought_something(bench: Bench) -> None:
     assert '"read":1' in entry
 
 
-def test_place_in_the_list_moves_with_its_page(bench: Bench) -> None:
+def test_cursor_commits_with_its_page(bench: Bench) -> None:
     """rule: cursor-with-page"""
     page, place = [visit(bench, E, "1")], ("emias", "visit", {"after": "1"})
     bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", cursor=place))
     assert bench.database.look(lambda tx: cursors.cursor(tx, "emias", "visit")) == {"after": "1"}
 
 
-def test_delivery_has_the_correlation_of_its_record_or_else_of_the_page(bench: Bench) -> None:
+def test_delivery_uses_correlation_id_of_record_or_page(bench: Bench) -> None:
     ids = []
     for number, own in ((NUMBER, "own"), ("7756410834100001", "")):
         seen = bench.context.map_observation(bench.portals[G].seen("policy", bench.enter(G, number)))
@@ -82,8 +82,8 @@ def test_delivery_has_the_correlation_of_its_record_or_else_of_the_page(bench: B
     ("what", "mapped"),
     [("", 10), ("a record reads otherwise", 40), ("a field is held", 40), ("new", 40), ("half new", 30)],
 )
-def test_of_unchanged_records_only_a_sample_is_mapped(bench: Bench, what: str, mapped: int) -> None:
-    """rule: held-field. All are looked at as soon as one of them does not fit, and while a field is held."""
+def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, what: str, mapped: int) -> None:
+    """All records are mapped if one is invalid, or while a field is held (rule: held-field)."""
     policy = bench.context.mappings["policy"]
     docs = [
         bench.people.document("policy", G, bench.people.fresh("policy", f"77564108341{number:05}"))
@@ -93,12 +93,14 @@ def test_of_unchanged_records_only_a_sample_is_mapped(bench: Bench, what: str, m
         Observation(side=G, kind="policy", ref=str(at), version=1, doc=doc) for at, doc in enumerate(docs)
     ]
     copies = [
-        msgspec.structs.replace(one, side=E, doc=policy.write(E, policy.read(G, one.doc or {}).fields, None))
-        for one in page
+        msgspec.structs.replace(
+            item, side=E, doc=policy.write(E, policy.read(G, item.doc or {}).fields, None)
+        )
+        for item in page
     ]
     if what != "new":
         known_ones = slice(20 if what == "half new" else None)
-        seen = [bench.context.map_observation(one) for one in (*page[known_ones], *copies[known_ones])]
+        seen = [bench.context.map_observation(item) for item in (*page[known_ones], *copies[known_ones])]
         bench.database.do(lambda tx: ingest_mapped(tx, bench.context, seen, act="poll"))
     if what == "a record reads otherwise":
         page[0] = msgspec.structs.replace(page[0], doc=docs[0] | {"Дата рождения": "вчера"})
@@ -110,22 +112,22 @@ def test_of_unchanged_records_only_a_sample_is_mapped(bench: Bench, what: str, m
 
 
 @pytest.mark.parametrize("state", ["level", "behind"])
-def test_silent_change_counts_at_a_repair_only(bench: Bench, state: str) -> None:
-    """A system that was changed by hand in its database shows other values under the same version."""
+def test_silent_change_is_ingested_only_during_repair(bench: Bench, state: str) -> None:
+    """After a manual edit of its database, a system returns different values with the same version."""
     g, e = bench.level()
     if state == "behind":
         bench.edit(E, e, "name", "Петрова")
         bench.sees(E)
     seen = bench.portals[G].seen("policy", g)
     silent = msgspec.structs.replace(seen, doc={**(seen.doc or {}), "Телефон": "+7(910)7777777"})
-    assert (absorb(bench, silent, "poll"), bench.row.state) == (0, state)
+    assert (ingest_one(bench, silent, "poll"), bench.row.state) == (0, state)
     assert (bench.row.pair.gosuslugi.now or {})["phone"] != "+79107777777"
-    assert absorb(bench, silent, REPAIR) == 1
+    assert ingest_one(bench, silent, REPAIR) == 1
     assert (bench.row.pair.gosuslugi.now or {})["phone"] == "+79107777777"
 
 
-def test_record_that_can_be_read_at_last_is_taken_in(bench: Bench) -> None:
-    """As after a correction of its mapping: the record itself has not changed."""
+def test_record_that_becomes_valid_is_ingested(bench: Bench) -> None:
+    """This happens after a mapping is corrected, although the record itself is unchanged."""
     seen = bench.portals[G].seen("policy", bench.enter(G))
     bench.hears(msgspec.structs.replace(seen, doc={**(seen.doc or {}), "Дата рождения": "вчера"}))
     assert bench.row.state == "invalid"
@@ -134,14 +136,14 @@ def test_record_that_can_be_read_at_last_is_taken_in(bench: Bench) -> None:
 
 
 def test_mix_up_is_reported_once(bench: Bench) -> None:
-    """Every pass shows it again until a person has looked."""
+    """Every polling cycle returns the record again until an operator reviews it."""
     bench.hears(visit(bench, E, "1"))
     other = msgspec.structs.replace(visit(bench, E, "1", "7756410834100001"), version=2)
-    assert [absorb(bench, other, "poll") for _ in range(2)] == [1, 0]
-    assert (bench.row.state, bench.row.pair.emias.version) == ("quarantined", 1)  # nothing of it is kept
+    assert [ingest_one(bench, other, "poll") for _ in range(2)] == [1, 0]
+    assert (bench.row.state, bench.row.pair.emias.version) == ("quarantined", 1)  # not stored
 
 
-def test_mix_up_is_over_once_the_record_is_deleted(bench: Bench) -> None:
+def test_mix_up_ends_when_record_is_deleted(bench: Bench) -> None:
     bench.hears(visit(bench, E, "1"))
     other = msgspec.structs.replace(visit(bench, E, "1", "7756410834100001"), version=2)
     for seen in (other, msgspec.structs.replace(other, version=3, doc=None)):
@@ -149,20 +151,20 @@ def test_mix_up_is_over_once_the_record_is_deleted(bench: Bench) -> None:
     assert bench.rows() == []
 
 
-def test_question_whose_a_record_is_outlives_the_record(bench: Bench) -> None:
+def test_identity_hold_survives_deletion(bench: Bench) -> None:
     """rule: never-by-name"""
     bench.enter(G)
     bench.sees(G)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
     doc = bench.people.document("policy", E, bench.people.fresh("policy", NUMBER)) | person
     seen = Observation(side=E, kind="policy", ref="e", version=1, doc=doc)
-    for one in (seen, msgspec.structs.replace(seen, version=2, doc=None)):
-        bench.hears(one)
+    for item in (seen, msgspec.structs.replace(seen, version=2, doc=None)):
+        bench.hears(item)
     assert bench.row.pair.hold == "identity"
 
 
-def test_whose_an_unreadable_record_is_is_asked_though_a_copy_of_ours_is_on_its_way(bench: Bench) -> None:
-    """rule: never-by-name. Somebody has entered it under the same number before our create arrives."""
+def test_invalid_record_gets_identity_check_while_create_is_in_flight(bench: Bench) -> None:
+    """A user entered a record with the same number before the create arrived (rule: never-by-name)."""
     bench.enter(G)
     bench.sees()
     bench.begins(E)
@@ -175,8 +177,8 @@ def test_whose_an_unreadable_record_is_is_asked_though_a_copy_of_ours_is_on_its_
     assert bench.row.pair.hold == "identity"
 
 
-def test_corrected_result_goes_on_with_its_right_patient(bench: Bench) -> None:
-    """rule: patient-stays. All else that names it has stayed."""
+def test_corrected_result_moves_to_correct_patient(bench: Bench) -> None:
+    """All other identifying fields are unchanged (rule: patient-stays)."""
     fields = bench.people.fresh("result", NUMBER)
     for version, patient in ((1, NUMBER), (2, "7756410834100001")):
         doc = bench.people.document("result", E, fields | {"policy_number": patient})
@@ -185,7 +187,7 @@ def test_corrected_result_goes_on_with_its_right_patient(bench: Bench) -> None:
     assert known == ["7756410834100001"]
 
 
-def test_result_corrected_to_an_erased_patient_is_kept_for_nobody(
+def test_result_reassigned_to_erased_patient_is_not_stored(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """rule: erased-stays-out"""
@@ -197,27 +199,27 @@ def test_result_corrected_to_an_erased_patient_is_kept_for_nobody(
     assert bench.rows() == []
 
 
-def test_patient_without_a_link_is_known_by_an_index(bench: Bench) -> None:
-    """So that the visit is found once there is a link."""
+def test_unlinked_patient_is_stored_as_blind_index(bench: Bench) -> None:
+    """The index is used to find the visit once the policy is linked."""
     bench.hears(visit(bench, E, "1", STRANGER))
     assert bench.row.patient_index == patient_index(CIPHER, STRANGER)
 
 
-def test_former_record_of_a_moved_visit_does_not_cancel_it(bench: Bench) -> None:
+def test_previous_record_of_moved_visit_does_not_cancel_it(bench: Bench) -> None:
     """rule: moved-visit-stays-paired"""
-    former, moved = visit(bench, E, "1"), visit(bench, E, "2", **bench.people.hour())
-    bench.hears(former)
+    previous, moved = visit(bench, E, "1"), visit(bench, E, "2", **bench.people.hour())
+    bench.hears(previous)
     bench.hears(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     bench.hears(msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2))
     assert (bench.row.pair.emias.now or {})["status"] == "booked"
 
 
-def test_list_may_name_deleted_records(bench: Bench) -> None:
+def test_list_may_contain_deleted_records(bench: Bench) -> None:
     page = [Observation(side=E, kind="visit", ref="1", version=1, doc=None), visit(bench, E, "2")]
     assert bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number == 1
 
 
-def test_mix_up_stays_a_persons_question_though_the_record_is_right_again(bench: Bench) -> None:
+def test_quarantine_persists_after_record_is_correct_again(bench: Bench) -> None:
     """rule: patient-stays"""
     for version, patient in ((1, NUMBER), (2, "7756410834100001"), (3, NUMBER)):
         bench.hears(msgspec.structs.replace(visit(bench, E, "1", patient), version=version))
@@ -225,7 +227,7 @@ def test_mix_up_stays_a_persons_question_though_the_record_is_right_again(bench:
 
 
 @pytest.mark.parametrize("what", ["without a link", "deleted"])
-def test_record_of_which_nothing_is_kept_is_news_once(bench: Bench, what: str) -> None:
+def test_record_without_stored_body_is_journaled_once(bench: Bench, what: str) -> None:
     if what == "deleted":
         g, _ = bench.level()
         bench.portals[G].remove("policy", g)
@@ -237,17 +239,17 @@ def test_record_of_which_nothing_is_kept_is_news_once(bench: Bench, what: str) -
     assert len(bench.database.look(lambda tx: journal.newest(tx, act="test"))) == 1
 
 
-# ---------------------------------------------------------------- whose records may cross
-def test_visit_that_its_patient_asks_for_needs_no_link(bench: Bench) -> None:
+# ---------------------------------------------------------------- which records may be synchronized
+def test_visit_requested_by_patient_needs_no_link(bench: Bench) -> None:
     seen = visit(bench, E, "1", STRANGER)
-    absorb(bench, seen, CITIZEN_REQUEST, asked=True)
+    ingest_one(bench, seen, CITIZEN_REQUEST, asked=True)
     assert bench.row.state == "behind"
     bench.hears(msgspec.structs.replace(visit(bench, E, "1", STRANGER, room="7"), version=2))
     assert (bench.row.pair.emias.now or {})["room"] == "7"
 
 
-def test_visit_with_an_unfit_policy_number_is_shown_to_people(bench: Bench) -> None:
-    """Whose it is stays known, so that it does not wait for a link."""
+def test_visit_with_invalid_policy_number_is_reported_as_invalid(bench: Bench) -> None:
+    """The patient is still known, so the visit does not wait for a link."""
     seen = visit(bench, E, "1")
     bench.hears(seen)
     doc = {name: "?" if value == NUMBER else value for name, value in (seen.doc or {}).items()}
@@ -256,34 +258,33 @@ def test_visit_with_an_unfit_policy_number_is_shown_to_people(bench: Bench) -> N
     assert bench.row.state == "invalid"
 
 
-def test_halves_of_a_visit_meet_without_a_link(bench: Bench) -> None:
-    """Nothing of them is kept but a blind index of the hour: by that the copy
-    is found once there is a link."""
+def test_visit_records_are_paired_without_link(bench: Bench) -> None:
+    """Only a blind index of the time slot is stored. It identifies the copy once the policy is linked."""
     bench.hears(visit(bench, E, "1", STRANGER))
     bench.hears(visit(bench, G, "a", STRANGER))
     assert (bench.row.pair.gosuslugi.ref, bench.row.pair.emias.ref) == ("a", "1")
 
 
 @pytest.mark.parametrize(("change", "hold"), [({"room": "7"}, "duplicate"), ({"status": "cancelled"}, None)])
-def test_hour_of_an_unlinked_patient_is_taken_until_the_visit_is_cancelled(
+def test_slot_of_unlinked_patient_is_taken_until_cancellation(
     bench: Bench, change: dict[str, str], hold: str | None
 ) -> None:
-    """Nothing else is known of such a visit, and the hour may not be held twice."""
+    """Nothing else is known about the visit, and a slot must not be booked twice."""
     bench.hears(visit(bench, E, "1", STRANGER))
     bench.hears(msgspec.structs.replace(visit(bench, E, "1", STRANGER, **change), version=2))
     bench.hears(visit(bench, E, "2", STRANGER))
     assert [row.pair.hold for row in bench.rows()] == [None, hold]
 
 
-def test_hour_of_a_visit_that_was_cancelled_before_we_heard_of_it_is_free(bench: Bench) -> None:
-    """Of an unlinked patient, too, of whom nothing else is known."""
+def test_slot_of_visit_canceled_before_first_read_is_free(bench: Bench) -> None:
+    """This also applies to an unlinked patient, about whom nothing else is known."""
     bench.hears(visit(bench, E, "1", STRANGER, status="cancelled"))
     bench.hears(visit(bench, E, "2", STRANGER))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
 
 
-def enter_twice(bench: Bench, kind: str) -> None:
-    """From here on people enter records of this kind at both systems, and medmost compares them."""
+def start_double_entry(bench: Bench, kind: str) -> None:
+    """Start double entry for `kind`: users enter records in both systems and medmost compares them."""
 
     def begin(tx: Any) -> None:
         at = bench.clock.at
@@ -296,39 +297,39 @@ def enter_twice(bench: Bench, kind: str) -> None:
     bench.database.do(begin)
 
 
-def test_late_copy_of_ours_is_no_second_entry(bench: Bench) -> None:
-    """It left before the data type went back to double entry: nobody has entered it."""
+def test_late_copy_is_not_counted_as_second_entry(bench: Bench) -> None:
+    """The copy was sent before the kind returned to double entry, so no user entered it."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "a"))
     task = bench.begins(E)
     bench.to(task, "write", before=False)
-    enter_twice(bench, "visit")
+    start_double_entry(bench, "visit")
     bench.hears(bench.portals[E].seen("visit", *bench.portals[E].refs("visit")))
     assert bench.database.look(lambda tx: comparisons.how_many(tx, ["visit"])) == {}
 
 
-def test_visit_read_for_a_new_link_is_no_new_entry(bench: Bench) -> None:
-    """While people enter visits twice, only what they enter is compared, not what was there before."""
+def test_visit_read_after_linking_is_not_a_new_entry(bench: Bench) -> None:
+    """Double entry compares only newly entered visits, not those that already existed."""
     known = [visit(bench, E, "1", STRANGER), visit(bench, G, "a", STRANGER)]
     for seen in known:
         bench.hears(seen)
-    enter_twice(bench, "visit")
+    start_double_entry(bench, "visit")
     bench.link(STRANGER)
     compared = []
-    for one in (*known, msgspec.structs.replace(visit(bench, E, "1", STRANGER, room="7"), version=2)):
-        bench.hears(one)
+    for item in (*known, msgspec.structs.replace(visit(bench, E, "1", STRANGER, room="7"), version=2)):
+        bench.hears(item)
         compared.append(len(bench.database.look(lambda tx: comparisons.standing_of(tx, 1))))
     assert compared == [0, 0, 1]
 
 
-# ---------------------------------------------------------------- what the brakes count
-def tally(bench: Bench, side: Side = G) -> CycleCounters:
+# ---------------------------------------------------------------- safety stop counters
+def cycle_counters(bench: Bench, side: Side = G) -> CycleCounters:
     return bench.database.do(
         lambda tx: cursors.add_to_counters(tx, side.value, "policy", CycleCounters(0, 0, 0))
     )
 
 
-def begin_pass(bench: Bench, side: Side = G) -> None:
+def start_cycle(bench: Bench, side: Side = G) -> None:
     bench.clock.at += 60.0
     bench.database.do(lambda tx: cursors.start_cycle(tx, side.value, "policy", bench.clock.at))
 
@@ -337,11 +338,14 @@ def begin_pass(bench: Bench, side: Side = G) -> None:
     ("act", "version", "later_pass", "older"),
     [("poll", 1, True, 1), ("poll", 1, False, 0), ("poll", 2, True, 0), (WEBHOOK, 1, True, 0)],
 )
-def test_only_a_system_that_went_back_counts_as_restored(
+def test_only_reverted_system_counts_as_restored(
     bench: Bench, act: str, version: int, later_pass: bool, older: int
 ) -> None:
-    """A page may be older than a notice that came while the pass went on; a record that differs
-    is shown again in every pass."""
+    """An older version within the same polling cycle does not indicate a restore.
+
+    A page can be older than a webhook that arrived during the cycle, and every cycle returns a record
+    that differs.
+    """
     g, e = bench.level()
     old = bench.portals[G].seen("policy", g)
     bench.edit(G, g, "name", "Иванова")
@@ -349,9 +353,9 @@ def test_only_a_system_that_went_back_counts_as_restored(
     bench.sees()
     assert bench.row.state == "conflict"
     if later_pass:
-        begin_pass(bench)
-    absorb(bench, old if version == 1 else bench.portals[G].seen("policy", g), act)
-    assert tally(bench).older == older
+        start_cycle(bench)
+    ingest_one(bench, old if version == 1 else bench.portals[G].seen("policy", g), act)
+    assert cycle_counters(bench).older == older
 
 
 @pytest.mark.parametrize(
@@ -359,11 +363,11 @@ def test_only_a_system_that_went_back_counts_as_restored(
     [
         ("level", [{"Телефон": "+7(910)1111111"}], 1),
         ("level", [{}], 0),  # saved without a change
-        ("level", [{"Дата рождения": "вчера"}, {"Дата рождения": "15.03.1985"}], 1),  # and mended
+        ("level", [{"Дата рождения": "вчера"}, {"Дата рождения": "15.03.1985"}], 1),  # then corrected
         ("never carried", [{"Телефон": "+7(910)1111111"}], 0),
     ],
 )
-def test_only_changes_of_carried_records_count(
+def test_only_changes_to_synchronized_records_are_counted(
     bench: Bench, known: str, edits: list[dict[str, str]], changes: int
 ) -> None:
     """rule: brakes-count-others"""
@@ -373,30 +377,30 @@ def test_only_changes_of_carried_records_count(
         g = bench.enter(G)
         bench.sees(G)
     for edit in edits:
-        begin_pass(bench)
+        start_cycle(bench)
         bench.portals[G].edit("policy", g, **edit)
-        absorb(bench, bench.portals[G].seen("policy", g), "poll")
-    assert tally(bench).changes == changes
+        ingest_one(bench, bench.portals[G].seen("policy", g), "poll")
+    assert cycle_counters(bench).changes == changes
 
 
-def test_our_own_writes_do_not_count(bench: Bench) -> None:
-    """rule: brakes-count-others. A poll may show them before their answers come."""
+def test_own_writes_are_not_counted(bench: Bench) -> None:
+    """A poll may return a write before its response arrives (rule: brakes-count-others)."""
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     task = bench.begins(E)
     bench.to(task, "write", before=False)
-    begin_pass(bench, E)
-    absorb(bench, bench.portals[E].seen("policy", e), "poll")
-    assert tally(bench, E) == CycleCounters(0, 0, 0)
+    start_cycle(bench, E)
+    ingest_one(bench, bench.portals[E].seen("policy", e), "poll")
+    assert cycle_counters(bench, E) == CycleCounters(0, 0, 0)
     bench.portals[E].remove("policy", e)
-    absorb(bench, bench.portals[E].seen("policy", e), "poll")
-    assert tally(bench, E).deletes == 1
+    ingest_one(bench, bench.portals[E].seen("policy", e), "poll")
+    assert cycle_counters(bench, E).deletes == 1
 
 
 @pytest.mark.parametrize(("ours", "deletes"), [("put", 1), ("delete", 0)])
-def test_only_deletes_of_others_count_and_each_once(bench: Bench, ours: str, deletes: int) -> None:
-    """rule: brakes-count-others. A write of ours is on its way."""
+def test_only_external_deletes_are_counted_once(bench: Bench, ours: str, deletes: int) -> None:
+    """A write by medmost is in flight when the tombstone arrives (rule: brakes-count-others)."""
     g, e = bench.level()
     if ours == "put":
         bench.edit(G, g, "phone", "+7(910)1111111")
@@ -404,16 +408,16 @@ def test_only_deletes_of_others_count_and_each_once(bench: Bench, ours: str, del
         bench.portals[G].remove("policy", g)
     bench.sees(G)
     assert [
-        flight.op for flight in bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).requests
+        request.op for request in bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).requests
     ] == [ours]
     for version in (5, 6):
-        absorb(bench, Observation(side=E, kind="policy", ref=e, version=version, doc=None), "poll")
-    assert tally(bench, E).deletes == deletes
+        ingest_one(bench, Observation(side=E, kind="policy", ref=e, version=version, doc=None), "poll")
+    assert cycle_counters(bench, E).deletes == deletes
 
 
-# ---------------------------------------------------------------- what the books say
-def test_books_say_what_became_of_each_record(bench: Bench) -> None:
-    """A known one of which nothing new was learned counts as unchanged."""
+# ---------------------------------------------------------------- record counters
+def test_counters_record_outcome_of_each_record(bench: Bench) -> None:
+    """A known record with no new information counts as unchanged."""
     bench.sees()
     seen = bench.portals[G].seen("policy", bench.enter(G))
     bench.hears(seen)
@@ -426,9 +430,8 @@ def test_books_say_what_became_of_each_record(bench: Bench) -> None:
     assert sorted(booked) == [("emias", "invalid", 1), ("emias", "unchanged", 1), ("gosuslugi", "behind", 1)]
 
 
-def test_create_that_shows_needs_no_look_once_its_answer_is_lost(bench: Bench) -> None:
-    """rule: unanswered-until-seen. The record was seen while its answer could still
-    come, and is seen again."""
+def test_observed_create_needs_no_read_back_after_lost_response(bench: Bench) -> None:
+    """The record is observed both before and after the response is lost (rule: unanswered-until-seen)."""
     bench.enter(G)
     bench.sees()
     task = bench.begins(E)
@@ -441,8 +444,8 @@ def test_create_that_shows_needs_no_look_once_its_answer_is_lost(bench: Bench) -
     assert (bench.row.state, bench.due()) == ("level", [])
 
 
-# ---------------------------------------------------------------- deliveries that this wakes
-def test_delivery_given_up_goes_on_with_the_next_change(bench: Bench) -> None:
+# ---------------------------------------------------------------- resumed deliveries
+def test_dead_delivery_resumes_on_next_change(bench: Bench) -> None:
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -457,8 +460,8 @@ def test_delivery_given_up_goes_on_with_the_next_change(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("on_the_wire", [False, True])
-def test_look_for_a_write_goes_on_once_its_record_can_be_read(bench: Bench, on_the_wire: bool) -> None:
-    """rule: one-request-at-a-time. A look that is on its way already is not begun twice."""
+def test_read_back_resumes_once_record_is_valid(bench: Bench, on_the_wire: bool) -> None:
+    """A read-back that is already in flight is not started again (rule: one-request-at-a-time)."""
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -476,7 +479,7 @@ def test_look_for_a_write_goes_on_once_its_record_can_be_read(bench: Bench, on_t
     assert bench.due() == [("emias", "in_flight" if on_the_wire else "due")]
 
 
-def test_delivery_that_waits_for_its_system_is_not_hurried_by_a_change(bench: Bench) -> None:
+def test_change_does_not_shorten_backoff(bench: Bench) -> None:
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -487,20 +490,20 @@ def test_delivery_that_waits_for_its_system_is_not_hurried_by_a_change(bench: Be
     assert bench.due() == [("emias", "waiting")]
 
 
-def test_record_goes_out_once_the_one_that_it_names_is_there(bench: Bench) -> None:
-    """rule: parents-first. However we hear of it."""
+def test_record_is_sent_once_its_parent_exists(bench: Bench) -> None:
+    """It does not matter how medmost learns about the parent (rule: parents-first)."""
     g = bench.enter(G)
     bench.sees_all("visit")
     bench.sees()
     seen = bench.portals[G].seen("policy", g)
     bench.hears(visit(bench, G, "a"))
-    flights = [
-        flight
+    requests = [
+        request
         for _ in range(2)
-        for flight in bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).requests
+        for request in bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).requests
     ]
     refused = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="", means="unknown_parent")
-    outcome = Outcome(flight=flights[1], what=SendResult.REFUSED, error=refused)
+    outcome = Outcome(flight=requests[1], what=SendResult.REFUSED, error=refused)
     bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
     query = "SELECT state, reason FROM delivery WHERE kind = 'visit'"
     waits = (DeliveryState.WAITING, f"{WaitReason.PARENT}:1")

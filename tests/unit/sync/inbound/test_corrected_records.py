@@ -1,4 +1,4 @@
-"""A known record shows another patient: when it was corrected, and what both pairs have then."""
+"""A known record refers to another patient: when that is a correction, and its effect on both pairs."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
     one.close()
 
 
-def level(bench: Bench, kind: str, side: Side = E) -> Fields:
-    """Anna's record, entered at `side` and brought to the other one; its fields."""
+def synchronize(bench: Bench, kind: str, side: Side = E) -> Fields:
+    """Enter Anna's record on `side`, synchronize it and return its fields."""
     fields = bench.people.fresh(kind, ANNA)
     bench.portals[side].put(kind, bench.people.document(kind, side, fields))
     for _ in range(2):
@@ -42,8 +42,8 @@ def level(bench: Bench, kind: str, side: Side = E) -> Fields:
     return fields
 
 
-def shows(bench: Bench, fields: Fields, side: Side = E, **changes: Any) -> MappedObservation:
-    """The next version of the record, with these changes: it names Boris."""
+def next_version(bench: Bench, fields: Fields, side: Side = E, **changes: Any) -> MappedObservation:
+    """Return the next version of the record, assigned to Boris and with the given changes."""
     kind, state = bench.row.pair.kind, bench.row.pair.side(side)
     doc = bench.people.document(kind, side, fields | {"policy_number": BORIS} | changes)
     seen = bench.portals[side].seen(kind, str(state.ref))
@@ -51,7 +51,7 @@ def shows(bench: Bench, fields: Fields, side: Side = E, **changes: Any) -> Mappe
 
 
 def in_work(bench: Bench, act: Callable[[UnitOfWork], Any], *, keep: bool = False) -> Any:
-    """What `act` says of all pairs; what it changes is only written down with `keep`."""
+    """Run `act` with all pairs loaded and return its result. Commit the changes only if `keep` is set."""
     ids = [row.pair.id for row in bench.rows()]
 
     def run(tx: Transaction) -> Any:
@@ -66,7 +66,7 @@ def in_work(bench: Bench, act: Callable[[UnitOfWork], Any], *, keep: bool = Fals
 
 
 def corrected(bench: Bench, seen: MappedObservation, change: Callable[[Any], None] = lambda _: None) -> bool:
-    """Whether it counts as corrected, once `change` has been made to its pair."""
+    """Apply `change` to the pair and return whether the record counts as a correction."""
 
     def act(work: UnitOfWork) -> bool:
         change(work.rows[1])
@@ -75,25 +75,25 @@ def corrected(bench: Bench, seen: MappedObservation, change: Callable[[Any], Non
     return bool(in_work(bench, act))
 
 
-# ---------------------------------------------------------------- corrected, or mixed up
-def test_another_hour_is_another_visit(bench: Bench) -> None:
-    fields = level(bench, "visit")
-    assert corrected(bench, shows(bench, fields))
-    assert not corrected(bench, shows(bench, fields, **bench.people.hour()))
+# ---------------------------------------------------------------- correction or mix-up
+def test_different_time_slot_is_a_different_visit(bench: Bench) -> None:
+    fields = synchronize(bench, "visit")
+    assert corrected(bench, next_version(bench, fields))
+    assert not corrected(bench, next_version(bench, fields, **bench.people.hour()))
 
 
-def test_a_newer_version_with_another_patient_alone_is_a_correction(bench: Bench) -> None:
-    fields = level(bench, "result")
-    seen = shows(bench, fields)
+def test_newer_version_with_only_patient_changed_is_a_correction(bench: Bench) -> None:
+    fields = synchronize(bench, "result")
+    seen = next_version(bench, fields)
     assert corrected(bench, seen)
-    assert not corrected(bench, shows(bench, fields, document_id="another")), "another name of its own"
+    assert not corrected(bench, next_version(bench, fields, document_id="another")), "the key differs"
     same_version = msgspec.structs.replace(seen.observation, version=seen.observation.version - 1)
     seen.observation = same_version
     assert not corrected(bench, seen)
 
 
-def test_what_cannot_be_read_is_no_correction(bench: Bench) -> None:
-    seen = shows(bench, level(bench, "result"))
+def test_invalid_record_is_not_a_correction(bench: Bench) -> None:
+    seen = next_version(bench, synchronize(bench, "result"))
     assert seen.reading is not None
     seen.reading = msgspec.structs.replace(seen.reading, problems=(Problem("title", "type", "text"),))
     assert not corrected(bench, seen)
@@ -101,15 +101,15 @@ def test_what_cannot_be_read_is_no_correction(bench: Bench) -> None:
     assert not corrected(bench, seen)
 
 
-def test_a_policy_is_its_own_patient(bench: Bench) -> None:
-    """Its number may change; it never goes over to somebody else."""
-    seen = shows(bench, level(bench, "policy"))
+def test_policy_is_never_reassigned(bench: Bench) -> None:
+    """A policy's number may change, but the policy never moves to another person."""
+    seen = next_version(bench, synchronize(bench, "policy"))
     seen.vouched = True
     assert not corrected(bench, seen)
 
 
-def test_a_person_who_has_looked_may_have_let_more_be_corrected(bench: Bench) -> None:
-    seen = shows(bench, level(bench, "result"), document_id="another")
+def test_operator_approval_allows_other_key_changes(bench: Bench) -> None:
+    seen = next_version(bench, synchronize(bench, "result"), document_id="another")
     seen.vouched = True
     assert corrected(bench, seen)
 
@@ -117,18 +117,20 @@ def test_a_person_who_has_looked_may_have_let_more_be_corrected(bench: Bench) ->
 @pytest.mark.parametrize(
     ("kind", "other_key", "same"), [("visit", True, True), ("result", True, False), ("result", False, True)]
 )
-def test_of_an_unlinked_patient_only_the_key_is_compared(
+def test_only_key_is_compared_for_unlinked_patient(
     bench: Bench, kind: str, other_key: bool, same: bool
 ) -> None:
-    """Where the patient is a part of the key, it cannot be compared at all."""
-    seen = shows(
-        bench, level(bench, kind), **({"document_id": "another"} if other_key and kind == "result" else {})
+    """If the key includes the patient, it cannot be compared at all."""
+    seen = next_version(
+        bench,
+        synchronize(bench, kind),
+        **({"document_id": "another"} if other_key and kind == "result" else {}),
     )
 
-    def forget(row: Any) -> None:
+    def erase_body(row: Any) -> None:
         row.pair.emias.now = None
 
-    assert corrected(bench, seen, forget) is same
+    assert corrected(bench, seen, erase_body) is same
 
 
 @pytest.mark.parametrize(
@@ -143,47 +145,47 @@ def test_of_an_unlinked_patient_only_the_key_is_compared(
         ({"gone": True}, False, True),
     ],
 )
-def test_the_body_of_another_known_record_is_a_mix_up(
+def test_body_of_another_known_record_is_a_mix_up(
     bench: Bench, other: dict[str, Any], vouched: bool, free: bool
 ) -> None:
-    """Unless that one has ended, or a person who looked at both lets them change places."""
-    seen = shows(bench, level(bench, "result"))
+    """It is a correction if the other record has ended, or if an operator approves the swap."""
+    seen = next_version(bench, synchronize(bench, "result"))
     seen.vouched = vouched
 
     def act(work: UnitOfWork) -> bool:
-        rival = work.new_pair("result")
-        rival.pair.emias.presence = Presence.GONE if "gone" in other else Presence.HERE
-        rival.pair.emias.ref = "rival"
-        work.index_key(rival, seen.key_index, live=other.get("key_live", True) and "hold" not in other)
-        rival.pair.hold = other.get("hold")
+        competitor = work.new_pair("result")
+        competitor.pair.emias.presence = Presence.GONE if "gone" in other else Presence.HERE
+        competitor.pair.emias.ref = "rival"
+        work.index_key(competitor, seen.key_index, live=other.get("key_live", True) and "hold" not in other)
+        competitor.pair.hold = other.get("hold")
         return is_correction(work, work.rows[1], seen)
 
     assert in_work(bench, act) is free
 
 
-def test_a_cancelled_visit_may_be_that_of_any_patient_of_its_hour(bench: Bench) -> None:
-    """It has given up its key, and so has the record whose body it may be."""
-    fields = level(bench, "visit")
+def test_canceled_visit_matching_released_key_is_a_mix_up(bench: Bench) -> None:
+    """The visit has released its key, and so has the record whose body it may contain."""
+    fields = synchronize(bench, "visit")
 
     def act(work: UnitOfWork, seen: MappedObservation) -> bool:
-        rival = work.new_pair("visit")
-        rival.pair.emias.presence = Presence.HERE
-        work.index_key(rival, seen.key_index, live=False)
+        competitor = work.new_pair("visit")
+        competitor.pair.emias.presence = Presence.HERE
+        work.index_key(competitor, seen.key_index, live=False)
         return is_correction(work, work.rows[1], seen)
 
     for status, free in (("booked", True), ("cancelled", False)):
-        seen = shows(bench, fields, status=status)
+        seen = next_version(bench, fields, status=status)
         assert in_work(bench, lambda work, seen=seen: act(work, seen)) is free
 
 
-# ---------------------------------------------------------------- corrected before it was first read
+# ---------------------------------------------------------------- corrected before the first read
 @pytest.mark.parametrize(
     ("how", "is_one"),
     [("ours", True), ("of another pair", False), ("moved", True), ("moved from elsewhere", False),
      ("vouched", True), ("alone", True), ("nothing", False)],
 )  # fmt: skip
-def test_a_record_never_read_must_say_that_it_is_this_one(bench: Bench, how: str, is_one: bool) -> None:
-    seen = shows(bench, level(bench, "visit"))
+def test_unread_record_must_prove_its_identity(bench: Bench, how: str, is_one: bool) -> None:
+    seen = next_version(bench, synchronize(bench, "visit"))
     mark = {"ours": 1, "of another pair": 2}.get(how)
     origin = None if mark is None else bench.context.cipher.mark(mark, 0)
     seen.observation = msgspec.structs.replace(seen.observation, origin=origin)
@@ -198,9 +200,9 @@ def test_a_record_never_read_must_say_that_it_is_this_one(bench: Bench, how: str
     assert corrected(bench, seen, never_read) is is_one
 
 
-# ---------------------------------------------------------------- what becomes of both pairs
-def handed_over(bench: Bench, seen: MappedObservation, change: Callable[[Any], None] = lambda _: None) -> Any:
-    """The former pair, that of the right patient, and the deletes that the brakes count."""
+# ---------------------------------------------------------------- effect on both pairs
+def reassign(bench: Bench, seen: MappedObservation, change: Callable[[Any], None] = lambda _: None) -> Any:
+    """Reassign the record. Return the previous pair, the new pair and the number of counted deletes."""
 
     def act(work: UnitOfWork) -> tuple[int, int]:
         change(work.rows[1])
@@ -212,29 +214,29 @@ def handed_over(bench: Bench, seen: MappedObservation, change: Callable[[Any], N
     return rows.get(1), rows[right], deletes
 
 
-def test_a_correction_at_the_source_is_a_delete_for_its_former_patient(bench: Bench) -> None:
-    seen = shows(bench, level(bench, "result"))
-    former, right, deletes = handed_over(bench, seen)
-    assert (former.emias.presence, former.hold, deletes) == (Presence.GONE, Hold.REASSIGNED, 1)
+def test_correction_at_source_is_a_delete_for_previous_patient(bench: Bench) -> None:
+    seen = next_version(bench, synchronize(bench, "result"))
+    previous, right, deletes = reassign(bench, seen)
+    assert (previous.emias.presence, previous.hold, deletes) == (Presence.GONE, Hold.REASSIGNED, 1)
     assert (right.emias.ref, right.hold) == (seen.observation.ref, None)
 
 
-def test_a_record_that_was_never_carried_counts_as_no_delete(bench: Bench) -> None:
-    seen = shows(bench, level(bench, "visit"))
+def test_unsynchronized_record_is_not_counted_as_delete(bench: Bench) -> None:
+    seen = next_version(bench, synchronize(bench, "visit"))
 
     def alone(row: Any) -> None:
         row.pair.gosuslugi = SideState()
 
-    former, right, deletes = handed_over(bench, seen, alone)
-    assert (former, right.emias.ref, deletes) == (None, seen.observation.ref, 0)
+    previous, right, deletes = reassign(bench, seen, alone)
+    assert (previous, right.emias.ref, deletes) == (None, seen.observation.ref, 0)
 
 
-def test_an_altered_copy_is_taken_away_and_made_again(bench: Bench) -> None:
-    """The side that rules the kind still has the record: only its copy went astray."""
-    fields = level(bench, "result")
-    seen = shows(bench, fields, G)
-    former, stray, _ = handed_over(bench, seen)
-    assert (former.emias.presence, former.gosuslugi.presence, former.hold) == (
+def test_altered_copy_is_deleted_and_recreated(bench: Bench) -> None:
+    """The authoritative side still has the record. Only its copy was reassigned."""
+    fields = synchronize(bench, "result")
+    seen = next_version(bench, fields, G)
+    previous, stray, _ = reassign(bench, seen)
+    assert (previous.emias.presence, previous.gosuslugi.presence, previous.hold) == (
         Presence.HERE,
         Presence.NEVER,
         None,

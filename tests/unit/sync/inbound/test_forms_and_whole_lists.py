@@ -1,4 +1,4 @@
-"""A clinic that wants its key and all data as forms, and answers with all that it has changed at once."""
+"""A clinic API that takes its key and all data as forms, and returns all changes in one response."""
 
 from __future__ import annotations
 
@@ -77,33 +77,35 @@ def desk() -> Desk:
 
 @pytest.fixture
 def system(tmp_path: Path, desk: Desk) -> DescribedSystem:
-    return joined(tmp_path, SYSTEM, desk)
+    return connect(tmp_path, SYSTEM, desk)
 
 
-def joined(tmp_path: Path, text: str, desk: Desk) -> DescribedSystem:
+def connect(tmp_path: Path, text: str, desk: Desk) -> DescribedSystem:
     return connected(tmp_path, text, desk, client_secret=KEY, page_size=2)
 
 
-async def test_one_answer_is_the_whole_list(system: DescribedSystem, desk: Desk) -> None:
-    seen, last = await read_all(system.changes("policy", None))
-    assert set(seen) == set(desk.patients)
+async def test_single_response_contains_entire_list(system: DescribedSystem, desk: Desk) -> None:
+    observed, last = await read_all(system.changes("policy", None))
+    assert set(observed) == set(desk.patients)
     await read_all(system.changes("policy", last.cursor))
     assert [set(form) for form in desk.forms] == [set(), {"updated_from"}]
 
 
-async def test_conditions_beside_the_time_hold_in_the_first_pass_too(tmp_path: Path, desk: Desk) -> None:
+async def test_additional_filters_apply_to_first_poll(tmp_path: Path, desk: Desk) -> None:
     both = SYSTEM.replace('updated_from: "{since}"', "filter: \"ward eq 7 and updated ge '{since}'\"")
     both = both.replace("  items: data\n", "  since: 1970\n  items: data\n")
-    await read_all(joined(tmp_path, both, desk).changes("policy", None))
+    await read_all(connect(tmp_path, both, desk).changes("policy", None))
     assert desk.forms[0] == {"filter": "ward eq 7 and updated ge '01.01.1970 03:00:00'"}
 
 
-async def test_a_change_goes_as_a_form(system: DescribedSystem, desk: Desk) -> None:
-    seen = await system.read("policy", "3")
-    assert seen is not None
-    assert seen.doc is not None
-    doc = {**seen.doc, "name": "Анна & Ко"}
-    write = Write(kind="policy", ref="3", doc=doc, base=seen.doc, expected=seen.version, key="k", origin=None)
+async def test_update_is_sent_as_form(system: DescribedSystem, desk: Desk) -> None:
+    observed = await system.read("policy", "3")
+    assert observed is not None
+    assert observed.doc is not None
+    doc = {**observed.doc, "name": "Анна & Ко"}
+    write = Write(
+        kind="policy", ref="3", doc=doc, base=observed.doc, expected=observed.version, key="k", origin=None
+    )
     changed = await system.write(write)
     assert isinstance(changed, Observation)
     assert desk.patients["3"]["name"] == "Анна & Ко"

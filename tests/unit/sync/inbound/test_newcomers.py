@@ -1,4 +1,4 @@
-"""Records that nothing is known of are taken in at once, with all that follows from the careful way."""
+"""The fast path for new records produces the same result as the general path."""
 
 from __future__ import annotations
 
@@ -23,27 +23,25 @@ MAPPINGS = load_mappings()
 SLOTS, SIZE, PAGES = 12, 40, 4
 
 
-def test_newcomers_get_the_rows_that_the_careful_way_gives_them(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    quick, taken = ingest.ingest_new_record, []
-    monkeypatch.setattr(ingest, "ingest_new_record", lambda *given: taken.append(quick(*given)))
+def test_fast_path_stores_same_rows_as_general_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    fast_path, fast_results = ingest.ingest_new_record, []
+    monkeypatch.setattr(ingest, "ingest_new_record", lambda *given: fast_results.append(fast_path(*given)))
     for seed in range(8):
         pages = [page(Random(f"{seed} {number}"), number) for number in range(PAGES)]
-        at_once = everything_stored(tmp_path / f"{seed}-quick", pages)
-        with monkeypatch.context() as careful:
-            careful.setattr(ingest, "is_new_record", lambda *_: False)
-            assert everything_stored(tmp_path / f"{seed}-careful", pages) == at_once
-    assert len(taken) > 300
+        fast_rows = stored_rows(tmp_path / f"{seed}-quick", pages)
+        with monkeypatch.context() as patch:
+            patch.setattr(ingest, "is_new_record", lambda *_: False)
+            assert stored_rows(tmp_path / f"{seed}-careful", pages) == fast_rows
+    assert len(fast_results) > 300
 
 
 def page(chance: Random, number: int) -> list[Observation]:
-    """A page in which some records share an id or a natural key, are deleted or cancelled."""
+    """Return a page in which some records share an ID or a natural key, or are deleted or canceled."""
     people = People({name: MAPPINGS[name] for name in KINDS}, Lineage(count=1000 * number))
     people.hours = 100 * number
-    seen: list[Observation] = []
-    for place in range(SIZE):
-        kind, ref = chance.choice(KINDS), f"{number}-{place}"
+    records: list[Observation] = []
+    for index in range(SIZE):
+        kind, ref = chance.choice(KINDS), f"{number}-{index}"
         fields = people.fresh(kind, chance.choice((*PATIENTS, f"77564108341{chance.randrange(10**5):05d}")))
         if kind == "visit" and chance.random() < 0.2:
             fields["status"] = "cancelled"
@@ -51,13 +49,13 @@ def page(chance: Random, number: int) -> list[Observation]:
         for side in sides:
             gone = chance.random() < 0.05
             doc = None if gone else people.document(kind, side, fields)
-            seen.append(Observation(side=side, kind=kind, ref=ref, version=chance.randrange(5), doc=doc))
-    seen += [again(chance.choice(seen), chance) for _ in range(5)]
-    return [*seen, *(slot(side, chance) for side in BOTH for _ in range(SLOTS))]
+            records.append(Observation(side=side, kind=kind, ref=ref, version=chance.randrange(5), doc=doc))
+    records += [duplicate(chance.choice(records), chance) for _ in range(5)]
+    return [*records, *(slot(side, chance) for side in BOTH for _ in range(SLOTS))]
 
 
-def again(one: Observation, chance: Random) -> Observation:
-    """The same record once more: by another id, or in another version."""
+def duplicate(one: Observation, chance: Random) -> Observation:
+    """Return the same record with another ID or another version."""
     ref, version = (one.ref, one.version + 1) if chance.random() < 0.5 else (f"{one.ref}x", one.version)
     return Observation(side=one.side, kind=one.kind, ref=ref, version=version, doc=one.doc)
 
@@ -76,8 +74,8 @@ def slot(side: Side, chance: Random) -> Observation:
     )
 
 
-def everything_stored(folder: Path, pages: list[list[Observation]]) -> dict[str, list[Any]]:
-    """Returns all rows of a state that has taken in these pages, side after side as lists come."""
+def stored_rows(folder: Path, pages: list[list[Observation]]) -> dict[str, list[Any]]:
+    """Ingest the pages, one side at a time as in polling, and return all database rows."""
     folder.mkdir()
     (folder / "state").write_bytes(template())
     cipher, database = Cipher(bytes(32), bytes), InlineDatabase(folder / "state")
@@ -116,7 +114,7 @@ def everything_stored(folder: Path, pages: list[list[Observation]]) -> dict[str,
     tables = "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'"
     stored = database.look(
         lambda tx: {
-            name: sorted(map(repr, tx.execute(f"SELECT * FROM {name}")))  # noqa: S608  # names of its own tables
+            name: sorted(map(repr, tx.execute(f"SELECT * FROM {name}")))  # noqa: S608  # trusted table names
             for (name,) in tx.execute(tables).fetchall()
         }
     )

@@ -1,4 +1,4 @@
-"""A linked person's further policies: to which the link follows, and about which somebody is asked."""
+"""Additional policies of a linked person: when the link extends to them, and when review is required."""
 
 from __future__ import annotations
 
@@ -39,11 +39,11 @@ PERSON: dict[str, Any] = {
     "snils": "11223344595", "sex": "female", "status": "active",
 }  # fmt: skip
 SURNAME = {"last_name": "Синицына"}
-STRANGER = {"snils": "08765430300", "birth_date": "1990-01-01", "first_name": "Ольга", **SURNAME}
+OTHER_PERSON = {"snils": "08765430300", "birth_date": "1990-01-01", "first_name": "Ольга", **SURNAME}
 
 
 def policy(work: UnitOfWork, number: str, *, plan: bool = True, **changes: Any) -> int:
-    """A policy of Anna, or of who differs from her, as the state has it."""
+    """Store a policy of Anna, or of a person who differs by `changes`, and return its pair ID."""
     own = UnitOfWork(work.tx, work.context, "test")
     hold = changes.pop("hold", None)
     fields = example("policy", **PERSON | {"policy_number": number} | changes)
@@ -55,9 +55,9 @@ def policy(work: UnitOfWork, number: str, *, plan: bool = True, **changes: Any) 
 
 
 def link(work: UnitOfWork, number: str) -> None:
-    """Somebody else's account is linked with this policy."""
+    """Link the policy to another user's account."""
     more = {"account": f"of {number}", "policy_number": number, "consent": {}, "consent_hash": ""}
-    links.add(work.tx, work.context.cipher, at=0.0, **more)  # type: ignore[arg-type]  # by name
+    links.add(work.tx, work.context.cipher, at=0.0, **more)  # type: ignore[arg-type]  # keyword arguments
 
 
 def row(work: UnitOfWork, id_: int) -> PairRow:
@@ -66,7 +66,7 @@ def row(work: UnitOfWork, id_: int) -> PairRow:
     return known.rows[id_]
 
 
-def compared(work: UnitOfWork, *ids: int) -> None:
+def compare(work: UnitOfWork, *ids: int) -> None:
     compare_policies(work.tx, work.context, [row(work, id_) for id_ in ids])
 
 
@@ -78,37 +78,37 @@ def asked(work: UnitOfWork, id_: int) -> int | None:
     return row(work, id_).pair.may_follow
 
 
-# ---------------------------------------------------------------- by itself
+# ---------------------------------------------------------------- automatic matching
 @pytest.mark.parametrize(
     ("changes", "follows", "asks"),
     [
         ({}, True, False),
         (SURNAME, False, True),
-        (STRANGER, False, False),
+        (OTHER_PERSON, False, False),
         ({"hold": Hold.SURPLUS}, False, False),
     ],
 )
-def test_a_link_follows_to_what_is_surely_the_same_person(
+def test_link_extends_only_to_certain_match(
     work: UnitOfWork, changes: dict[str, Any], follows: bool, asks: bool
 ) -> None:
     old = policy(work, ANNA)
     new = policy(work, NEW, **changes)
-    compared(work, new)
+    compare(work, new)
     assert (linked(work, NEW), asked(work, new)) == (follows, old if asks else None)
     assert review_reason(row(work, new).pair) == ("new_policy" if asks else changes.get("hold"))
 
 
-def test_a_held_policy_leads_no_link_to_another(work: UnitOfWork) -> None:
+def test_held_policy_does_not_extend_link(work: UnitOfWork) -> None:
     policy(work, ANNA, hold=Hold.SURPLUS)
     new = policy(work, NEW)
-    compared(work, new)
+    compare(work, new)
     assert not linked(work, NEW)
 
 
-def test_without_a_link_nothing_follows(work: UnitOfWork) -> None:
+def test_unlinked_policy_extends_nothing(work: UnitOfWork) -> None:
     policy(work, BORIS)
     new = policy(work, NEW)
-    compared(work, new)
+    compare(work, new)
     assert not linked(work, NEW)
 
 
@@ -124,51 +124,51 @@ def test_changed_policies_are_compared(work: UnitOfWork, kind: str, follows: boo
     assert linked(work, NEW) is follows
 
 
-def test_somebody_is_called_once(work: UnitOfWork) -> None:
+def test_operator_is_notified_once(work: UnitOfWork) -> None:
     old = policy(work, ANNA)
     new = policy(work, NEW, **SURNAME)
 
     def events() -> int:
         return int(work.tx.execute("SELECT COUNT(*) FROM event WHERE code = 'MM-NEW-POLICY'").fetchone()[0])
 
-    compared(work, new)
-    compared(work, new)
+    compare(work, new)
+    compare(work, new)
     assert events() == 1
     patients.relate(work.tx, new, old, "another")
-    compared(work, new)
+    compare(work, new)
     assert (events(), asked(work, new)) == (1, None)
 
 
-def test_a_person_without_snils_is_found_by_name_and_birth_date(work: UnitOfWork) -> None:
-    """Of the linked ones only. Another SNILS is another person's."""
-    old, stranger = policy(work, ANNA), policy(work, BORIS, **STRANGER)
-    compared(work, old, stranger)
+def test_person_without_snils_is_found_by_name_and_birth_date(work: UnitOfWork) -> None:
+    """Only linked people are found this way. A different SNILS means a different person."""
+    old, unrelated = policy(work, ANNA), policy(work, BORIS, **OTHER_PERSON)
+    compare(work, old, unrelated)
     known = work.tx.execute("SELECT pair, COUNT(*) FROM known_snils GROUP BY pair ORDER BY pair").fetchall()
-    assert known == [(old, 2), (stranger, 1)], "by SNILS, and the linked one by name and birth date"
+    assert known == [(old, 2), (unrelated, 1)], "both by SNILS, the linked one also by name"
     new, other = policy(work, NEW, snils=None), policy(work, THIRD, snils="08765430300")
-    compared(work, new, other)
+    compare(work, new, other)
     assert (asked(work, new), asked(work, other)) == (old, None)
 
 
-def test_of_two_that_may_be_the_same_the_first_is_asked_about(work: UnitOfWork) -> None:
+def test_first_of_two_candidates_is_reviewed(work: UnitOfWork) -> None:
     old, second = policy(work, ANNA), policy(work, BORIS, **SURNAME)
     link(work, BORIS)
     new = policy(work, NEW, last_name="Зимина")
-    compared(work, new)
+    compare(work, new)
     assert asked(work, new) == min(old, second)
 
 
-def test_what_cannot_be_read_is_compared_later(work: UnitOfWork) -> None:
+def test_unread_policy_is_compared_later(work: UnitOfWork) -> None:
     own = UnitOfWork(work.tx, work.context, "test")
     unread = pair(own, "policy", emias=here("e", None))
     nameless = pair(own, "policy", emias=here("e2", example("policy", last_name=None, birth_date=None)))
     own.commit()
-    compared(work, unread.pair.id, nameless.pair.id)
+    compare(work, unread.pair.id, nameless.pair.id)
     assert review_reason(row(work, unread.pair.id).pair) is None
 
 
 @pytest.mark.parametrize("how", ["closed", "the linked one is unread"])
-def test_nothing_follows_to_or_from_what_is_not_there(work: UnitOfWork, how: str) -> None:
+def test_link_does_not_extend_to_closed_or_from_unread_policy(work: UnitOfWork, how: str) -> None:
     old, new = policy(work, ANNA), policy(work, NEW)
     own = UnitOfWork(work.tx, work.context, "test")
     own.load([old, new])
@@ -179,11 +179,11 @@ def test_nothing_follows_to_or_from_what_is_not_there(work: UnitOfWork, how: str
             side.now = side.settled = None
     own.dirty |= {old, new}
     own.commit()
-    compared(work, new)
+    compare(work, new)
     assert not linked(work, NEW)
 
 
-def test_a_register_confirms_nothing_that_emias_does_not_show(work: UnitOfWork) -> None:
+def test_register_does_not_confirm_policy_missing_from_emias(work: UnitOfWork) -> None:
     old = policy(work, ANNA)
     own = UnitOfWork(work.tx, work.context, "test")
     pair(own, "policy", gosuslugi=here("g", example("policy", **PERSON | {"policy_number": NEW})))
@@ -191,53 +191,53 @@ def test_a_register_confirms_nothing_that_emias_does_not_show(work: UnitOfWork) 
     assert extend_confirmed_link(work.tx, work.context, old, NEW, "register") is None
 
 
-def test_a_deleted_policy_is_known_by_what_it_showed() -> None:
-    one = PairRow(Pair(id=1, kind="policy"))
-    assert _last_known_fields(one) is None
-    one.pair.gosuslugi.settled = {"a": 1}
-    assert _last_known_fields(one) == {"a": 1}
-    one.pair.emias.settled = {"a": 2}
-    assert _last_known_fields(one) == {"a": 2}
-    one.pair.gosuslugi.now = {"a": 3}
-    assert _last_known_fields(one) == {"a": 3}
+def test_deleted_policy_uses_last_known_fields() -> None:
+    item = PairRow(Pair(id=1, kind="policy"))
+    assert _last_known_fields(item) is None
+    item.pair.gosuslugi.settled = {"a": 1}
+    assert _last_known_fields(item) == {"a": 1}
+    item.pair.emias.settled = {"a": 2}
+    assert _last_known_fields(item) == {"a": 2}
+    item.pair.gosuslugi.now = {"a": 3}
+    assert _last_known_fields(item) == {"a": 3}
 
 
-def test_the_journal_names_the_links_that_have_followed(work: UnitOfWork) -> None:
-    """And has no entry where nothing has changed."""
+def test_journal_lists_extended_links(work: UnitOfWork) -> None:
+    """No entry is written if nothing changed."""
 
     def entries() -> list[str]:
         return journal.newest(work.tx, act="link.follow")
 
     old = policy(work, ANNA)
-    compared(work, old)
+    compare(work, old)
     assert entries() == []
-    compared(work, policy(work, NEW, **SURNAME))
-    assert ["links" in one for one in entries()] == [False]
-    compared(work, policy(work, THIRD))
-    assert any('"links":[1]' in one for one in entries())
+    compare(work, policy(work, NEW, **SURNAME))
+    assert ["links" in item for item in entries()] == [False]
+    compare(work, policy(work, THIRD))
+    assert any('"links":[1]' in item for item in entries())
 
 
-def test_records_that_waited_for_the_link_go_on(work: UnitOfWork) -> None:
+def test_records_waiting_for_link_resume(work: UnitOfWork) -> None:
     policy(work, ANNA)
     own = UnitOfWork(work.tx, work.context, "test")
     visit = pair(own, "visit", emias=here("v", example("visit", policy_number=NEW)))
     own.commit()
     assert row(work, visit.pair.id).state == PairState.NO_CONSENT
-    compared(work, policy(work, NEW))
+    compare(work, policy(work, NEW))
     assert row(work, visit.pair.id).state == PairState.BEHIND
 
 
-def test_an_update_compares_all_policies_once(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_upgrade_compares_all_policies_once(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(policy_changes, "BATCH_SIZE", 1)
     assert not search_next_batch(work.tx, work.context)
     policy(work, ANNA)
     policy(work, NEW)
     settings.set_setting(work.tx, SEARCH, "linked 0")
-    parts = 1
+    batches = 1
     while search_next_batch(work.tx, work.context):
-        parts += 1
-        assert parts < 10
-    assert (parts, linked(work, NEW), settings.setting(work.tx, SEARCH)) == (5, True, "")
+        batches += 1
+        assert batches < 10
+    assert (batches, linked(work, NEW), settings.setting(work.tx, SEARCH)) == (5, True, "")
 
 
 @pytest.mark.parametrize(
@@ -250,40 +250,40 @@ def test_an_update_compares_all_policies_once(work: UnitOfWork, monkeypatch: pyt
         ("beside", "active", "closed", True),
     ],
 )
-def test_what_somebody_has_said_holds(
+def test_recorded_relation_is_respected(
     work: UnitOfWork, relation: Any, status: str, status_of_new: str, follows: bool
 ) -> None:
-    """A policy that was chosen beside another one takes its place once that has ended."""
+    """A policy that was held alongside another one replaces it once that one has ended."""
     old, new = policy(work, ANNA, status=status), policy(work, NEW, status=status_of_new)
     patients.relate(work.tx, new, old, relation)
-    compared(work, new)
+    compare(work, new)
     assert linked(work, NEW) is follows
 
 
-def test_a_policy_has_ended_when_it_is_closed_or_deleted(work: UnitOfWork) -> None:
-    one = row(work, policy(work, ANNA))
-    assert not ended(one)
-    one.pair.closed = True
-    assert ended(one)
-    one.pair.closed, one.pair.emias.now, one.pair.gosuslugi.now = False, None, None
-    assert ended(one)
-    one.pair.emias.now = example("policy", status="closed")
-    assert ended(one)
+def test_closed_or_deleted_policy_has_ended(work: UnitOfWork) -> None:
+    item = row(work, policy(work, ANNA))
+    assert not ended(item)
+    item.pair.closed = True
+    assert ended(item)
+    item.pair.closed, item.pair.emias.now, item.pair.gosuslugi.now = False, None, None
+    assert ended(item)
+    item.pair.emias.now = example("policy", status="closed")
+    assert ended(item)
 
 
-# ---------------------------------------------------------------- by a person
+# ---------------------------------------------------------------- manual decisions
 @pytest.mark.parametrize("same", [True, False])
-def test_somebody_answers_whose_policy_it_is(work: UnitOfWork, same: bool) -> None:
+def test_operator_decides_who_holds_policy(work: UnitOfWork, same: bool) -> None:
     policy(work, ANNA)
     new = policy(work, NEW, **SURNAME)
     assert not record_holder_decision(work.tx, work.context, new, same=same, actor="ivanov"), (
-        "nobody has asked"
+        "no review is pending"
     )
     assert not record_holder_decision(work.tx, work.context, 10**9, same=same, actor="ivanov")
-    compared(work, new)
+    compare(work, new)
     assert record_holder_decision(work.tx, work.context, new, same=same, actor="ivanov")
     assert (linked(work, NEW), asked(work, new)) == (same, None)
-    compared(work, new)
+    compare(work, new)
     assert asked(work, new) is None
 
 
@@ -296,44 +296,44 @@ def test_somebody_answers_whose_policy_it_is(work: UnitOfWork, same: bool) -> No
         ({"status": "closed"}, {"status": "closed"}, True, False),
     ],
 )
-def test_a_holder_takes_the_link_to_the_next_policy(
+def test_holder_extends_link_to_next_policy(
     work: UnitOfWork, old: dict[str, Any], new: dict[str, Any], proven: bool, moves: bool
 ) -> None:
     policy(work, ANNA, **old)
-    policy(work, NEW, **STRANGER | new)
+    policy(work, NEW, **OTHER_PERSON | new)
     if proven:
         assert can_extend_account_link(work.tx, work.context, "anna", NEW) is moves
     assert (extend_account_link(work.tx, work.context, "anna", NEW, proven=proven) is not None) is moves
     assert linked(work, NEW) is moves
     assert (extend_account_link(work.tx, work.context, "anna", NEW, proven=False) is not None) is moves, (
-        "as before"
+        "the result is unchanged"
     )
 
 
-def test_a_link_moves_where_somebody_was_asked_about_just_that(work: UnitOfWork) -> None:
+def test_link_extends_to_policy_with_pending_review(work: UnitOfWork) -> None:
     policy(work, ANNA)
     new = policy(work, NEW, **SURNAME)
     assert extend_account_link(work.tx, work.context, "anna", NEW, proven=False) is None
-    compared(work, new)
+    compare(work, new)
     assert extend_account_link(work.tx, work.context, "anna", NEW, proven=False) is not None
 
 
-def test_who_has_no_link_or_no_policy_moves_none(work: UnitOfWork) -> None:
+def test_link_cannot_extend_without_link_or_policy(work: UnitOfWork) -> None:
     policy(work, ANNA, status="closed")
     assert not can_extend_account_link(work.tx, work.context, "boris", ANNA)
     link(work, THIRD)
-    policy(work, BORIS, **STRANGER)
+    policy(work, BORIS, **OTHER_PERSON)
     assert not can_extend_account_link(work.tx, work.context, f"of {THIRD}", BORIS), (
-        "its own policy is not known"
+        "the account's own policy is unknown"
     )
     link(work, BORIS)
-    assert not can_extend_account_link(work.tx, work.context, "anna", BORIS), "that one is somebody's already"
+    assert not can_extend_account_link(work.tx, work.context, "anna", BORIS), "the policy is already linked"
     assert not can_extend_account_link(work.tx, work.context, "anna", NEW)
     assert not can_extend_account_link(work.tx, work.context, "anna", ANNA)
     assert extend_account_link(work.tx, work.context, "anna", ANNA, proven=True) is None
 
 
-# ---------------------------------------------------------------- by a register
+# ---------------------------------------------------------------- confirmation by a register
 @pytest.mark.parametrize(
     ("changes", "follows"),
     [
@@ -343,29 +343,27 @@ def test_who_has_no_link_or_no_policy_moves_none(work: UnitOfWork) -> None:
         ({"hold": Hold.SURPLUS}, False),
     ],
 )
-def test_a_register_may_confirm_the_next_policy(
-    work: UnitOfWork, changes: dict[str, Any], follows: bool
-) -> None:
+def test_register_can_confirm_next_policy(work: UnitOfWork, changes: dict[str, Any], follows: bool) -> None:
     old, new = policy(work, ANNA), policy(work, NEW, **changes)
     found = extend_confirmed_link(work.tx, work.context, old, NEW, "register")
     assert (None if found is None else found.pair.id) == (new if follows else None)
     assert linked(work, NEW) is follows
 
 
-def test_a_register_confirms_nothing_that_is_not_there(work: UnitOfWork) -> None:
+def test_register_does_not_confirm_ineligible_policy(work: UnitOfWork) -> None:
     old = policy(work, ANNA)
     confirm = extend_confirmed_link
     assert confirm(work.tx, work.context, old, NEW, "register") is None, "no such policy"
-    assert confirm(work.tx, work.context, old, ANNA, "register") is None, "the same"
+    assert confirm(work.tx, work.context, old, ANNA, "register") is None, "same policy"
     new = policy(work, NEW)
     assert confirm(work.tx, work.context, 10**9, NEW, "register") is None
     patients.relate(work.tx, new, old, "another")
-    assert confirm(work.tx, work.context, old, NEW, "register") is None, "somebody has said otherwise"
+    assert confirm(work.tx, work.context, old, NEW, "register") is None, "marked as another person"
     other = policy(work, BORIS)
-    assert confirm(work.tx, work.context, other, NEW, "register") is None, "that one has no link"
+    assert confirm(work.tx, work.context, other, NEW, "register") is None, "old policy is unlinked"
     third = policy(work, THIRD)
     link(work, THIRD)
-    assert confirm(work.tx, work.context, old, THIRD, "register") is None, "that one has a link"
+    assert confirm(work.tx, work.context, old, THIRD, "register") is None, "new policy is linked"
     work.tx.execute("DELETE FROM link")
     link(work, BORIS)
     own = UnitOfWork(work.tx, work.context, "test")
@@ -373,18 +371,18 @@ def test_a_register_confirms_nothing_that_is_not_there(work: UnitOfWork) -> None
     own.rows[other].pair.hold = Hold.SURPLUS
     own.dirty.add(other)
     own.commit()
-    assert confirm(work.tx, work.context, other, THIRD, "register") is None, "it is held"
+    assert confirm(work.tx, work.context, other, THIRD, "register") is None, "old policy is held"
     assert third != other
 
 
 @pytest.mark.parametrize("member", ["snils", "birth_date"])
-def test_two_policies_without_a_mark_of_their_person_are_not_confirmed(work: UnitOfWork, member: str) -> None:
+def test_policies_without_snils_or_birth_date_are_not_confirmed(work: UnitOfWork, member: str) -> None:
     old = policy(work, ANNA, **{member: None})
     policy(work, NEW, **SURNAME | {member: None})
     assert extend_confirmed_link(work.tx, work.context, old, NEW, "register") is None
 
 
-def test_a_link_to_one_of_several_leaves_the_others_beside_it(work: UnitOfWork) -> None:
+def test_choosing_one_policy_marks_others_as_concurrent(work: UnitOfWork) -> None:
     own, other, over = policy(work, ANNA), policy(work, NEW), policy(work, THIRD, status="closed")
     compare_linked(work.tx, work.context, links.patient_index(work.context.cipher, ANNA), chosen=True)
     assert patients.relation(work.tx, other, own) == "beside"
@@ -394,8 +392,8 @@ def test_a_link_to_one_of_several_leaves_the_others_beside_it(work: UnitOfWork) 
     compare_linked(work.tx, work.context, b"nobody")
 
 
-def test_a_link_that_was_not_chosen_among_several_follows(work: UnitOfWork) -> None:
-    """What has a link of its own stands beside nobody."""
+def test_link_not_chosen_among_several_extends(work: UnitOfWork) -> None:
+    """A policy with its own link is not marked as concurrent."""
     own, other, third = policy(work, ANNA), policy(work, NEW), policy(work, THIRD)
     link(work, THIRD)
     patient = links.patient_index(work.context.cipher, ANNA)
@@ -407,9 +405,9 @@ def test_a_link_that_was_not_chosen_among_several_follows(work: UnitOfWork) -> N
 
 
 @pytest.mark.parametrize("look", [patients.group, policy_checks.hurry_patient])
-def test_a_patient_is_found_without_reading_every_policy(work: UnitOfWork, look: Any) -> None:
+def test_patient_lookup_uses_index(work: UnitOfWork, look: Any) -> None:
     asked: list[str] = []
-    work.tx.set_trace_callback(asked.append)  # type: ignore[attr-defined]  # SQLite's own
+    work.tx.set_trace_callback(asked.append)  # type: ignore[attr-defined]  # SQLite only
     look(work.tx, b"patient")
     work.tx.set_trace_callback(None)  # type: ignore[attr-defined]
     plans = [str(step[3]) for query in asked for step in work.tx.execute(f"EXPLAIN QUERY PLAN {query}")]

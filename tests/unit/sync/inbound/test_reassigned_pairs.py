@@ -1,4 +1,4 @@
-"""What becomes of a pair whose record turns out to be another patient's, on pairs alone."""
+"""Pure transitions of a pair whose record turns out to belong to another patient."""
 
 from __future__ import annotations
 
@@ -41,13 +41,16 @@ def writes(one: Pair, of: Kind) -> dict[Side, str]:
 
 
 @pytest.mark.parametrize(("day", "same"), [("1", True), ("2", False)])
-def test_only_the_patient_may_differ(day: str, same: bool) -> None:
-    known, shown = {"patient": "anna", "day": "1", "text": "a"}, {"patient": "boris", "day": day, "text": "b"}
-    assert same_key_except_patient(kind(), known, shown) is same
+def test_only_patient_may_differ(day: str, same: bool) -> None:
+    known, remote = (
+        {"patient": "anna", "day": "1", "text": "a"},
+        {"patient": "boris", "day": day, "text": "b"},
+    )
+    assert same_key_except_patient(kind(), known, remote) is same
 
 
 @pytest.mark.parametrize("source", [None, E])
-def test_a_copy_of_ours_is_taken_away(source: Side | None) -> None:
+def test_copy_created_by_medmost_is_deleted(source: Side | None) -> None:
     one = pair(hold="quarantined", refused="emias X")
     detach_record(one, E, copied=True)
     assert (one.hold, one.refused, one.emias.presence, one.emias.ref) == (Hold.REASSIGNED, None, "gone", None)
@@ -55,15 +58,15 @@ def test_a_copy_of_ours_is_taken_away(source: Side | None) -> None:
 
 
 @pytest.mark.parametrize(("text", "copied"), [("a", False), ("b", True)])
-def test_what_people_entered_there_is_asked_about(text: str, copied: bool) -> None:
+def test_record_entered_or_edited_by_user_causes_conflict(text: str, copied: bool) -> None:
     one = pair(text)
     detach_record(one, E, copied=copied)
     merged = merge(one, kind())
     assert (merged.writes, list(merged.conflicts)) == ({}, [WHOLE_RECORD])
 
 
-def test_a_copy_goes_whatever_is_known_of_it() -> None:
-    """The bodies of an unlinked patient are erased."""
+def test_copy_is_deleted_even_without_stored_body() -> None:
+    """The record bodies of an unlinked patient are erased."""
     one = pair()
     detach_record(one, E, copied=False)
     one.gosuslugi.now = one.gosuslugi.settled = None
@@ -75,14 +78,14 @@ def test_a_copy_goes_whatever_is_known_of_it() -> None:
     assert merge(one, kind(E)).over
 
 
-def test_an_altered_copy_is_made_again() -> None:
+def test_altered_copy_is_recreated() -> None:
     one = pair(hold="quarantined")
     recreate_copy(one, G)
     assert (one.hold, one.gosuslugi.ref, one.gosuslugi.incarnation) == (None, None, 1)
     assert writes(one, kind(E)) == {G: "create"}
 
 
-def test_a_deleted_record_ends_its_quarantine() -> None:
+def test_deleting_record_ends_quarantine() -> None:
     one = pair(hold="quarantined")
     one.emias = SideState(ref="e1", version=4, presence="gone")
     assert writes(one, kind(E)) == {}
@@ -90,22 +93,22 @@ def test_a_deleted_record_ends_its_quarantine() -> None:
     assert writes(one, kind(E)) == {G: "delete"}
 
 
-def test_the_end_of_a_stranger_ends_nothing_else() -> None:
-    """The two had only met by their key: what one of them was says nothing about the other."""
+def test_deleting_unrelated_record_does_not_delete_the_other() -> None:
+    """The records were matched only by key, so deleting one implies nothing about the other."""
     one = pair(hold="quarantined")
     one.emias = SideState(ref="e1", version=4, presence="gone")
     end_quarantine(one, E, known=False)
     assert (one.emias.presence, writes(one, kind(E))) == ("never", {})
 
 
-def test_a_side_that_had_no_record_has_none_afterwards() -> None:
+def test_side_without_record_stays_empty() -> None:
     one = Pair(id=1, kind="thing", hold="quarantined")
     one.gosuslugi = SideState(ref="g1", version=4, presence="gone")
     end_quarantine(one, G, known=True)
     assert (one.emias.presence, one.gosuslugi.presence) == ("never", "gone")
 
 
-def test_what_was_never_read_is_read_once_the_other_is_gone() -> None:
+def test_unread_record_is_read_once_the_other_is_deleted() -> None:
     one = Pair(id=1, kind="thing", hold="quarantined", emias=SideState(ref="e1"))
     one.gosuslugi = SideState(ref="g1", version=4, presence="gone")
     end_quarantine(one, G, known=True)

@@ -1,4 +1,4 @@
-"""A clinic corrects whose record it is: it is taken from the former patient and made for the right one."""
+"""A clinic corrects a record's patient: the copy is deleted and created again for the correct patient."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ PEOPLE: dict[str, Fields] = {
         "snils": "08765430300", "sex": "male",
     },
 }  # fmt: skip
-PLACE = {G: "Номер полиса", E: "policyNumber"}
+POLICY_FIELD = {G: "Номер полиса", E: "policyNumber"}
 
 
 def record(kind: str, side: Side, **changes: Any) -> dict[str, Any]:
@@ -42,8 +42,8 @@ def record(kind: str, side: Side, **changes: Any) -> dict[str, Any]:
     return MAPPINGS[kind].write(side, example | changes, None)
 
 
-async def arrive(here: Town, *linked: str) -> None:
-    """Both have a policy at both systems; some of them have linked it."""
+async def register(here: Town, *linked: str) -> None:
+    """Create both patients' policies in both systems and link the given ones."""
     for number, person in PEOPLE.items():
         for side in BOTH:
             here.systems[side].put("policy", record("policy", side, policy_number=number, **person))
@@ -52,9 +52,9 @@ async def arrive(here: Town, *linked: str) -> None:
 
 
 def patients(here: Town, side: Side, kind: str) -> list[str]:
-    """Whose records of a kind a system shows."""
+    """Return the policy numbers of a system's records of one kind."""
     system = here.systems[side]
-    return [system.doc(kind, ref)[PLACE[side]] for ref in system.refs(kind)]
+    return [system.doc(kind, ref)[POLICY_FIELD[side]] for ref in system.refs(kind)]
 
 
 async def events(here: Town) -> list[str]:
@@ -64,9 +64,9 @@ async def events(here: Town) -> list[str]:
 
 
 @pytest.mark.parametrize("kind", ["result", "vaccination", "visit"])
-async def test_a_corrected_record_changes_its_patient(tmp_path: Path, kind: str) -> None:
+async def test_corrected_record_moves_to_new_patient(tmp_path: Path, kind: str) -> None:
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         ref = here.emias.put(kind, record(kind, E, policy_number=ANNA))
         await here.settles()
         assert patients(here, G, kind) == [ANNA]
@@ -78,33 +78,33 @@ async def test_a_corrected_record_changes_its_patient(tmp_path: Path, kind: str)
         assert "reassigned MM-PATIENT-CORRECTED" in await events(here)
 
 
-async def test_a_corrected_booking_changes_its_patient_too(tmp_path: Path) -> None:
-    """The other way round: a citizen's visit, of which medmost made the copy at EMIAS."""
+async def test_corrected_booking_moves_to_new_patient(tmp_path: Path) -> None:
+    """The reverse direction: a citizen booked the visit, and medmost created the EMIAS copy."""
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         ref = here.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
         await here.settles()
-        here.gosuslugi.edit("visit", ref, **{PLACE[G]: BORIS})
+        here.gosuslugi.edit("visit", ref, **{POLICY_FIELD[G]: BORIS})
         await here.settles()
         assert (patients(here, E, "visit"), patients(here, G, "visit")) == ([BORIS], [BORIS])
 
 
-async def test_a_persons_own_entry_is_asked_about(tmp_path: Path) -> None:
-    """Anna has booked the visit herself: that it is somebody else's at EMIAS does not remove it by itself."""
+async def test_record_entered_by_patient_causes_conflict(tmp_path: Path) -> None:
+    """Anna booked the visit herself, so reassigning it in EMIAS does not delete it automatically."""
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         here.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
         await here.settles()
         here.emias.edit("visit", here.emias.refs("visit")[0], policyNumber=BORIS)
         await here.settles()
         assert sorted(patients(here, G, "visit")) == sorted([ANNA, BORIS])
-        (one,) = await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))
-        assert one.field == "*"
+        (item,) = await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))
+        assert item.field == "*"
 
 
-async def test_an_edit_is_not_taken_away_with_the_record(tmp_path: Path) -> None:
+async def test_edited_copy_is_not_deleted(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         ref = here.emias.put("visit", record("visit", E, policy_number=ANNA, status="booked"))
         await here.settles()
         here.gosuslugi.edit("visit", here.gosuslugi.refs("visit")[0], Комментарий="приду с ребёнком")
@@ -114,25 +114,25 @@ async def test_an_edit_is_not_taken_away_with_the_record(tmp_path: Path) -> None
         assert await here.states("visit") == {"conflict": 1, "level": 1}
 
 
-async def test_an_altered_copy_is_made_again_for_its_patient(tmp_path: Path) -> None:
-    """EMIAS rules over results: whoever gives its copy at Gosuslugi to somebody else is put right."""
+async def test_altered_copy_is_recreated_for_its_patient(tmp_path: Path) -> None:
+    """EMIAS is authoritative for results, so reassigning the Gosuslugi copy is reverted."""
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         here.emias.put("result", record("result", E, policy_number=ANNA))
         await here.settles()
-        here.gosuslugi.edit("result", here.gosuslugi.refs("result")[0], **{PLACE[G]: BORIS})
+        here.gosuslugi.edit("result", here.gosuslugi.refs("result")[0], **{POLICY_FIELD[G]: BORIS})
         await here.settles()
         assert patients(here, G, "result") == [ANNA]
         assert await here.states("result") == {"level": 1}
 
 
 @pytest.mark.parametrize(("linked", "shown"), [((ANNA,), []), ((BORIS,), [BORIS]), ((), [])])
-async def test_a_wrong_patient_keeps_nothing_without_a_link(
+async def test_wrong_copy_is_deleted_regardless_of_links(
     tmp_path: Path, linked: tuple[str, ...], shown: list[str]
 ) -> None:
-    """Without a link nothing is made for the right patient; the former one's copy goes in any case."""
+    """The correct patient gets a copy only if linked. The previous patient's copy is always deleted."""
     async with town(tmp_path) as here:
-        await arrive(here, ANNA)
+        await register(here, ANNA)
         ref = here.emias.put("result", record("result", E, policy_number=ANNA))
         await here.settles()
         assert patients(here, G, "result") == [ANNA]
@@ -145,9 +145,9 @@ async def test_a_wrong_patient_keeps_nothing_without_a_link(
         assert patients(here, G, "result") == shown
 
 
-async def test_a_stage_without_writing_takes_nothing_away(tmp_path: Path) -> None:
+async def test_read_only_stage_deletes_nothing(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         ref = here.emias.put("result", record("result", E, policy_number=ANNA))
         await here.settles()
         await here.database.write(lambda tx: stages.set_stage(tx, "result", "observe"))
@@ -159,11 +159,11 @@ async def test_a_stage_without_writing_takes_nothing_away(tmp_path: Path) -> Non
         assert patients(here, G, "result") == [BORIS]
 
 
-async def test_many_corrections_at_once_trip_the_brake(tmp_path: Path) -> None:
+async def test_mass_correction_triggers_safety_stop(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         results = [record("result", E, policy_number=ANNA, document_id=f"d-{number}") for number in range(30)]
-        refs = [here.emias.put("result", one) for one in results]
+        refs = [here.emias.put("result", item) for item in results]
         await here.settles()
         for ref in refs:
             here.emias.edit("result", ref, policyNumber=BORIS)
@@ -173,18 +173,18 @@ async def test_many_corrections_at_once_trip_the_brake(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("trouble", ["loses_answers", "loses_requests"])
-async def test_no_answer_makes_neither_two_nor_none(tmp_path: Path, trouble: str) -> None:
+async def test_lost_request_or_response_leaves_exactly_one_copy(tmp_path: Path, trouble: str) -> None:
     systems = None
     async with town(tmp_path, lease=0.3, deadline=0.1) as here:
         systems = here.systems
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         ref = here.emias.put("result", record("result", E, policy_number=ANNA))
         await here.settles()
         here.emias.edit("result", ref, policyNumber=BORIS)
         getattr(here.gosuslugi, trouble)(1)
         await here.engine.poll_once()
         await here.engine.deliverers[G].run_until_idle(0.05)
-    # it has ended there, and begins anew
+    # Simulate a restart.
     async with town(tmp_path, systems=systems, lease=0.3, deadline=0.1) as here:
         for _ in range(20):
             await here.settles()
@@ -194,9 +194,9 @@ async def test_no_answer_makes_neither_two_nor_none(tmp_path: Path, trouble: str
         assert patients(here, G, "result") == [BORIS]
 
 
-async def test_a_correction_taken_back_leaves_one_record(tmp_path: Path) -> None:
+async def test_reverted_correction_leaves_one_record(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         ref = here.emias.put("result", record("result", E, policy_number=ANNA))
         await here.settles()
         here.emias.edit("result", ref, policyNumber=BORIS)
@@ -207,10 +207,10 @@ async def test_a_correction_taken_back_leaves_one_record(tmp_path: Path) -> None
         assert await here.states("result") == {"level": 1}
 
 
-# ---------------------------------------------------------------- what the release had quarantined
+# ---------------------------------------------------------------- records quarantined by release 0.1.0
 async def quarantined(here: Town, kind: str) -> str:
-    """A record of Anna's that is Boris's by now, as the release left it: held, and in its former version."""
-    await arrive(here, ANNA, BORIS)
+    """Create Anna's record and quarantine it at its current version, as the earlier release did."""
+    await register(here, ANNA, BORIS)
     ref = here.emias.put(kind, record(kind, E, policy_number=ANNA))
     await here.settles()
 
@@ -227,7 +227,7 @@ async def quarantined(here: Town, kind: str) -> str:
 
 
 @pytest.mark.parametrize("kind", ["result", "vaccination", "visit"])
-async def test_a_quarantined_record_goes_with_its_source(tmp_path: Path, kind: str) -> None:
+async def test_quarantined_record_is_deleted_with_its_source(tmp_path: Path, kind: str) -> None:
     async with town(tmp_path) as here:
         ref = await quarantined(here, kind)
         here.emias.remove(kind, ref)
@@ -236,7 +236,7 @@ async def test_a_quarantined_record_goes_with_its_source(tmp_path: Path, kind: s
         assert await here.states(kind) == {}
 
 
-async def test_a_quarantined_correction_is_let_go(tmp_path: Path) -> None:
+async def test_quarantined_correction_can_be_released(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         ref = await quarantined(here, "result")
         here.emias.edit("result", ref, policyNumber=BORIS)
@@ -253,8 +253,8 @@ async def test_a_quarantined_correction_is_let_go(tmp_path: Path) -> None:
         assert patients(here, G, "result") == [BORIS]
 
 
-async def let_go(here: Town, kind: str) -> list[int]:
-    """A person lets all quarantined records of a kind go, one after the other; the exit codes."""
+async def release_all(here: Town, kind: str) -> list[int]:
+    """Release every quarantined record of a kind in turn and return the exit codes."""
     app: Any = SimpleNamespace(
         context=here.context, database=here.database, systems=here.systems, engine=here.engine,
         bell=here.engine.bell,
@@ -275,51 +275,50 @@ async def let_go(here: Town, kind: str) -> list[int]:
         ("result", {"documentId": "new"}),
     ],
 )
-async def test_a_person_lets_go_what_was_corrected_with_its_patient(
+async def test_operator_releases_record_with_corrected_key_and_patient(
     tmp_path: Path, kind: str, change: dict[str, Any]
 ) -> None:
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         ref = here.emias.put(kind, record(kind, E, policy_number=ANNA))
         await here.settles()
         here.emias.edit(kind, ref, policyNumber=BORIS, **change)
         await here.settles()
         assert await here.states(kind) == {"quarantined": 1}
-        assert await let_go(here, kind) == [0]
+        assert await release_all(here, kind) == [0]
         assert patients(here, G, kind) == [BORIS]
         assert await here.states(kind) == {"level": 1}
 
 
-async def test_two_records_that_changed_places_are_let_go(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Two vaccinations of one day stood in each other's card; only the series tells them apart."""
+async def test_swapped_records_can_be_released(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Two vaccinations on one day were filed under each other's patient. Only the series differs."""
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         series = {ANNA: "A1", BORIS: "B1"}
         refs = {
-            one: here.emias.put("vaccination", record("vaccination", E, policy_number=one, series=batch))
-            for one, batch in series.items()
+            item: here.emias.put("vaccination", record("vaccination", E, policy_number=item, series=batch))
+            for item, batch in series.items()
         }
         await here.settles()
         here.emias.edit("vaccination", refs[ANNA], policyNumber=BORIS)
         here.emias.edit("vaccination", refs[BORIS], policyNumber=ANNA)
         await here.settles()
-        with monkeypatch.context() as hurried:
-            # the first one's place is taken until the second one is let go: waiting for it would be in vain
-            hurried.setattr(here.engine, "run_until_idle", partial(here.engine.run_until_idle, 0.1))
-            assert await let_go(here, "vaccination") == [0, 0]
+        with monkeypatch.context() as patch:
+            # The first record's key is taken until the second is released, so do not wait for it.
+            patch.setattr(here.engine, "run_until_idle", partial(here.engine.run_until_idle, 0.1))
+            assert await release_all(here, "vaccination") == [0, 0]
         await here.engine.run_until_idle()
         docs = [here.gosuslugi.doc("vaccination", ref) for ref in here.gosuslugi.refs("vaccination")]
         assert {doc["Номер полиса"]: doc["Серия"] for doc in docs} == {ANNA: "B1", BORIS: "A1"}
         assert len(docs) == 2
 
 
-async def held_by_the_release(here: Town, monkeypatch: pytest.MonkeyPatch, change: str) -> None:
-    """An analysis of Anna's, corrected or deleted while release 0.1.0 ran:
-    quarantined, and no pass shows it again.
+async def legacy_quarantine(here: Town, monkeypatch: pytest.MonkeyPatch, change: str) -> None:
+    """Create Anna's result as if it had been corrected or deleted under release 0.1.0.
+
+    The record is quarantined, and polling does not return it again.
     """
-    await arrive(here, ANNA, BORIS)
+    await register(here, ANNA, BORIS)
     ref = here.emias.put("result", record("result", E, policy_number=ANNA))
     await here.settles()
     with monkeypatch.context() as release:
@@ -338,11 +337,11 @@ async def held_by_the_release(here: Town, monkeypatch: pytest.MonkeyPatch, chang
 
 
 @pytest.mark.parametrize(("change", "shown"), [("corrected", [BORIS]), ("deleted", [])])
-async def test_an_update_reads_old_quarantined_records_by_itself(
+async def test_upgrade_rereads_legacy_quarantined_records(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, change: str, shown: list[str]
 ) -> None:
     async with town(tmp_path) as here:
-        await held_by_the_release(here, monkeypatch, change)
+        await legacy_quarantine(here, monkeypatch, change)
         while await read_pending_records(here.context, here.database, here.engine.pollers):
             continue
         await here.engine.run_until_idle(1.0)
@@ -352,42 +351,40 @@ async def test_an_update_reads_old_quarantined_records_by_itself(
         assert here.emias.calls["read"] == reads
 
 
-async def released(here: Town) -> int:
+async def run_repair(here: Town) -> int:
     number = await release_quarantined(here.context, here.database, here.systems, ["result"])
     await here.engine.run_until_idle(1.0)
     return number
 
 
-async def test_a_repair_gives_quarantined_records_their_way_out(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_repair_releases_corrected_records(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with town(tmp_path) as here:
-        await held_by_the_release(here, monkeypatch, "corrected")
-        assert await released(here) == 1
+        await legacy_quarantine(here, monkeypatch, "corrected")
+        assert await run_repair(here) == 1
         assert patients(here, G, "result") == [BORIS]
-        assert await released(here) == 0
+        assert await run_repair(here) == 0
 
 
-async def test_a_repair_lets_go_what_shows_its_own_patient_again(tmp_path: Path) -> None:
+async def test_repair_releases_record_with_original_patient(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         await quarantined(here, "result")
-        assert await released(here) == 1
+        assert await run_repair(here) == 1
         assert await here.states("result") == {"level": 1}
 
 
-async def test_a_repair_leaves_a_mix_up_to_a_person(tmp_path: Path) -> None:
+async def test_repair_leaves_mix_up_for_review(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         await two_patients(here)
-        assert await released(here) == 0
+        assert await run_repair(here) == 0
         assert await here.states("result") == {"quarantined": 1}
         assert here.gosuslugi.written() == []
 
 
-# ---------------------------------------------------------------- two records that never were one patient's
+# ---------------------------------------------------------------- records of different patients
 async def two_patients(here: Town) -> dict[Side, str]:
-    """Both systems have had an analysis under one number for long: Gosuslugi as Anna's, EMIAS as Boris's."""
+    """Create results with the same number: Anna's in Gosuslugi and Boris's in EMIAS."""
     refs = {G: here.gosuslugi.put("result", record("result", G, policy_number=ANNA))}
-    await arrive(here, ANNA, BORIS)
+    await register(here, ANNA, BORIS)
     refs[E] = here.emias.put("result", record("result", E, policy_number=BORIS))
     await here.settles()
     assert await here.states("result") == {"quarantined": 1}
@@ -395,7 +392,7 @@ async def two_patients(here: Town) -> dict[Side, str]:
     return refs
 
 
-async def test_the_end_of_one_stranger_leaves_the_other(tmp_path: Path) -> None:
+async def test_deleting_one_unrelated_record_retains_the_other(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await two_patients(here)
         here.emias.remove("result", refs[E])
@@ -404,7 +401,7 @@ async def test_the_end_of_one_stranger_leaves_the_other(tmp_path: Path) -> None:
         assert await here.states("result") == {"foreign": 1}
 
 
-async def test_the_end_of_the_wrong_record_lets_the_right_one_through(tmp_path: Path) -> None:
+async def test_deleting_wrong_record_unblocks_correct_one(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await two_patients(here)
         here.gosuslugi.remove("result", refs[G])
@@ -412,7 +409,7 @@ async def test_the_end_of_the_wrong_record_lets_the_right_one_through(tmp_path: 
         assert patients(here, G, "result") == [BORIS]
 
 
-async def test_an_edit_answers_for_no_stranger(tmp_path: Path) -> None:
+async def test_edit_does_not_resolve_patient_mismatch(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await two_patients(here)
         here.emias.edit("result", refs[E], conclusion="новое")
@@ -421,11 +418,11 @@ async def test_an_edit_answers_for_no_stranger(tmp_path: Path) -> None:
         assert await here.states("result") == {"quarantined": 1}
 
 
-# -------------------------------------------------------------- what may look like a mix-up, and what may not
-async def test_a_copy_corrected_before_its_answer_is_no_mix_up(tmp_path: Path) -> None:
-    """Our mark tells whose it was, though medmost has never seen it as Anna's."""
+# ---------------------------------------------------------------- edge cases of mix-up detection
+async def test_copy_corrected_before_response_is_not_a_mix_up(tmp_path: Path) -> None:
+    """The origin ID identifies the original patient, although medmost never read the copy as Anna's."""
     async with town(tmp_path, lease=0.3, deadline=0.1) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         here.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
         here.emias.loses_answers(1)
         await here.engine.poll_once()
@@ -436,25 +433,23 @@ async def test_a_copy_corrected_before_its_answer_is_no_mix_up(tmp_path: Path) -
         assert await here.states("visit") == {"conflict": 1, "level": 1}
 
 
-async def test_a_former_version_says_nothing_of_the_patient(tmp_path: Path) -> None:
-    """A late page shows the record as Anna's once more;
-    of Boris, who has no link, nothing is kept to compare.
-    """
+async def test_older_version_does_not_change_patient(tmp_path: Path) -> None:
+    """A late page returns the record as Anna's. Boris is unlinked, so no body is stored to compare with."""
     async with town(tmp_path) as here:
-        await arrive(here, ANNA)
+        await register(here, ANNA)
         ref = here.emias.put("result", record("result", E, policy_number=ANNA))
         await here.settles()
-        former = here.context.map_observation(here.emias.seen("result", ref))
+        previous = here.context.map_observation(here.emias.seen("result", ref))
         here.emias.edit("result", ref, policyNumber=BORIS)
         await here.settles()
         assert patients(here, G, "result") == []
-        await here.database.write(lambda tx: ingest_mapped(tx, here.context, [former], act="test"))
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, [previous], act="test"))
         assert await here.states("result") == {"no_consent": 1}
 
 
-async def test_an_edit_and_the_correction_after_it_come_on_one_page(tmp_path: Path) -> None:
+async def test_edit_and_correction_on_same_page_are_both_applied(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         ref = here.emias.put("result", record("result", E, policy_number=ANNA))
         await here.settles()
         page = []
@@ -466,10 +461,10 @@ async def test_an_edit_and_the_correction_after_it_come_on_one_page(tmp_path: Pa
         assert patients(here, G, "result") == [BORIS]
 
 
-async def test_a_cancelled_visit_leaves_its_hour_to_a_corrected_one(tmp_path: Path) -> None:
-    """Boris, who has no link, had called off a visit at the very hour."""
+async def test_canceled_visit_frees_slot_for_corrected_visit(tmp_path: Path) -> None:
+    """Boris, who is unlinked, had canceled a visit in the same time slot."""
     async with town(tmp_path) as here:
-        await arrive(here, ANNA)
+        await register(here, ANNA)
         other = here.emias.put("visit", record("visit", E, policy_number=BORIS, status="booked"))
         await here.settles()
         here.emias.edit("visit", other, status="CANCELLED")
@@ -481,10 +476,10 @@ async def test_a_cancelled_visit_leaves_its_hour_to_a_corrected_one(tmp_path: Pa
         assert await here.states("visit") == {"no_consent": 2}
 
 
-async def test_an_end_is_not_taken_for_the_former_patients(tmp_path: Path) -> None:
-    """The record still carries the mark that medmost gave it for Anna, whose own entry waits for a person."""
+async def test_delete_is_not_attributed_to_previous_patient(tmp_path: Path) -> None:
+    """The record still has the origin ID of Anna's pair, whose own entry is waiting for review."""
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         here.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
         await here.settles()
         (ref,) = here.emias.refs("visit")
@@ -503,10 +498,10 @@ async def test_an_end_is_not_taken_for_the_former_patients(tmp_path: Path) -> No
         assert await here.database.read(lambda tx: tx.execute(bound, (ref,)).fetchone()[0]) == 0
 
 
-async def test_an_end_is_not_taken_for_a_visit_that_a_person_has_kept(tmp_path: Path) -> None:
-    """Anna's visit is to be made at EMIAS again; Boris's, which medmost had made for her, ends meanwhile."""
+async def test_delete_is_not_attributed_to_visit_kept_by_operator(tmp_path: Path) -> None:
+    """Anna's visit is due to be recreated in EMIAS when its old copy, now Boris's, is deleted."""
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
+        await register(here, ANNA, BORIS)
         here.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
         await here.settles()
         (ref,) = here.emias.refs("visit")
@@ -515,12 +510,12 @@ async def test_an_end_is_not_taken_for_a_visit_that_a_person_has_kept(tmp_path: 
         here.emias.remove("visit", ref)
         await here.settles()
         here.emias.refuses("visit")
-        (kept,) = await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))
+        (conflict,) = await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))
         app = SimpleNamespace(
             context=here.context, database=here.database, systems=here.systems, engine=here.engine,
             bell=here.engine.bell,
         )  # fmt: skip
-        assert (await operate(app, "conflicts.resolve", {"id": kept.id, "take": "gosuslugi"}))[0] == 0  # type: ignore[arg-type]
+        assert (await operate(app, "conflicts.resolve", {"id": conflict.id, "take": "gosuslugi"}))[0] == 0  # type: ignore[arg-type]
         await here.settles()
         ended = here.context.map_observation(here.emias.seen("visit", ref))
         await here.database.write(lambda tx: ingest_mapped(tx, here.context, [ended], act="test"))
@@ -529,12 +524,12 @@ async def test_an_end_is_not_taken_for_a_visit_that_a_person_has_kept(tmp_path: 
         assert await here.states("visit") == {"refused": 1}
 
 
-async def test_a_late_notice_of_a_quarantined_record_is_read_first(
+async def test_late_webhook_for_quarantined_record_triggers_read(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Nothing of what came meanwhile was kept, so the notice may be older than that."""
+    """Versions received during the quarantine were not stored, so the webhook may be older than they are."""
     async with town(tmp_path) as here:
-        await held_by_the_release(here, monkeypatch, "corrected")
+        await legacy_quarantine(here, monkeypatch, "corrected")
         (ref,) = here.emias.refs("result")
         late = here.emias.seen("result", ref)
         with monkeypatch.context() as release:
@@ -549,15 +544,15 @@ async def test_a_late_notice_of_a_quarantined_record_is_read_first(
         assert here.gosuslugi.doc("result", copy)["Заключение"] == "Норма"
 
 
-async def test_a_visit_moved_and_corrected_before_it_is_read_finds_its_patient(tmp_path: Path) -> None:
+async def test_visit_moved_and_corrected_before_read_reaches_its_patient(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        await arrive(here, ANNA, BORIS)
-        former = here.emias.put("visit", record("visit", E, policy_number=ANNA, status="booked"))
+        await register(here, ANNA, BORIS)
+        previous = here.emias.put("visit", record("visit", E, policy_number=ANNA, status="booked"))
         await here.settles()
         hour = {"starts_at": "2026-12-02T09:00:00+03:00", "ends_at": "2026-12-02T09:12:00+03:00"}
         moved = record("visit", E, policy_number=BORIS, status="booked", **hour)
-        later = here.emias.put("visit", moved | {"movedFrom": former})
-        here.emias.edit("visit", former, status="CANCELLED", movedTo=later)
+        later = here.emias.put("visit", moved | {"movedFrom": previous})
+        here.emias.edit("visit", previous, status="CANCELLED", movedTo=later)
         await here.settles()
         assert patients(here, G, "visit") == [BORIS]
         assert "quarantined" not in await here.states("visit")

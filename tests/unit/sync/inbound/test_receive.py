@@ -1,4 +1,4 @@
-"""Notices only say where to look: what is known already is not looked at again (rule: notice-says-where)."""
+"""A webhook only identifies a record, and a known version is not read again (rule: notice-says-where)."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def policy() -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("news", [False, True])
-async def test_a_notice_of_our_own_write_reads_nothing(tmp_path: Path, news: bool) -> None:
+async def test_webhook_for_own_write_triggers_no_read(tmp_path: Path, news: bool) -> None:
     async with town(tmp_path) as here:
         here.emias.put("policy", policy())
         await here.settles()
@@ -37,15 +37,19 @@ async def test_a_notice_of_our_own_write_reads_nothing(tmp_path: Path, news: boo
         if news:
             here.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
         before = here.gosuslugi.calls["read"]
-        told = {"collection": "policies", "id": ref, "version": here.gosuslugi.seen("policy", ref).version}
-        assert await receiver._ingest("n-1", "policy", told) == "accepted"
+        messages = {
+            "collection": "policies",
+            "id": ref,
+            "version": here.gosuslugi.seen("policy", ref).version,
+        }
+        assert await receiver._ingest("n-1", "policy", messages) == "accepted"
         assert here.gosuslugi.calls["read"] - before == news
         assert await here.states("policy") == ({"behind": 1} if news else {"level": 1})
-        assert await receiver._ingest("n-1", "policy", told) == "duplicate"
+        assert await receiver._ingest("n-1", "policy", messages) == "duplicate"
 
 
-async def test_an_overlap_read_again_costs_no_change(tmp_path: Path) -> None:
-    """The pass after a quiet one reads the same records: each is counted, none is saved again."""
+async def test_rereading_overlap_saves_nothing(tmp_path: Path) -> None:
+    """A polling cycle that reads the same records again counts each one but saves none."""
     async with town(tmp_path) as here:
         here.emias.put("policy", policy())
         await here.settles()
@@ -58,8 +62,8 @@ async def test_an_overlap_read_again_costs_no_change(tmp_path: Path) -> None:
         assert after == (before[0], before[1] + 1)
 
 
-async def test_notices_that_come_together_cost_one_transaction(tmp_path: Path) -> None:
-    """Each keeps its own correlation id, so that the journal tells every record's way."""
+async def test_concurrent_webhooks_share_a_transaction(tmp_path: Path) -> None:
+    """Each webhook retains its correlation ID, so the journal can trace every record."""
     async with town(tmp_path) as here:
         example = {rule.name: rule.example for rule in POLICY.rule.fields} | {"snils": None}
         for number in range(30):
@@ -73,27 +77,29 @@ async def test_notices_that_come_together_cost_one_transaction(tmp_path: Path) -
         refs = here.gosuslugi.refs("policy")
         for ref in refs:
             here.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
-        told = [{"collection": "policies", "id": ref, "version": 99} for ref in refs]
+        messages = [{"collection": "policies", "id": ref, "version": 99} for ref in refs]
         before = await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])
-        verdicts = await asyncio.gather(*(receiver._ingest(f"n-{one['id']}", "policy", one) for one in told))
+        verdicts = await asyncio.gather(
+            *(receiver._ingest(f"n-{message['id']}", "policy", message) for message in messages)
+        )
         assert set(verdicts) == {"accepted"}
         after = await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])
         assert after - before <= 3
-        ways = (
+        correlations_query = (
             "SELECT COUNT(DISTINCT correlation) FROM delivery WHERE side = 'emias' AND correlation LIKE 'n-%'"
         )
-        assert await here.database.read(lambda tx: tx.execute(ways).fetchone()[0]) == 30
+        assert await here.database.read(lambda tx: tx.execute(correlations_query).fetchone()[0]) == 30
 
 
-async def test_an_outage_is_logged_once_and_its_end_once(tmp_path: Path) -> None:
-    """Hundreds of notices come in a minute; a line for each would hide what matters."""
+async def test_outage_and_recovery_are_each_logged_once(tmp_path: Path) -> None:
+    """Hundreds of webhooks arrive every minute, and a log line for each would hide important messages."""
     secret = "whsec_" + "AAAA" * 8
     async with town(tmp_path) as here:
         ref = here.emias.put("policy", policy())
         await here.settles()
         receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, secret)
 
-        async def notices(first: int, number: int, version: int) -> set[str]:
+        async def send_webhooks(first: int, number: int, version: int) -> set[str]:
             verdicts = set()
             for id_ in range(first, first + number):
                 body = orjson.dumps({"collection": "policies", "id": ref, "version": version})
@@ -110,11 +116,13 @@ async def test_an_outage_is_logged_once_and_its_end_once(tmp_path: Path) -> None
         with capture_logs() as lines:
             here.emias.edit("policy", ref, phone="+79160000001")
             here.emias.goes_down()
-            assert await notices(0, 5, 99) == {"later"}
+            assert await send_webhooks(0, 5, 99) == {"later"}
             here.emias.comes_back()
-            assert await notices(5, 2, 99) == {"accepted"}
-    told = [(line["event"], line.get("waited")) for line in lines if "webhook processing" in line["event"]]
-    assert told == [
+            assert await send_webhooks(5, 2, 99) == {"accepted"}
+    messages = [
+        (line["event"], line.get("waited")) for line in lines if "webhook processing" in line["event"]
+    ]
+    assert messages == [
         ("webhook processing failed, asking the sender to retry", None),
         ("webhook processing resumed", 5),
     ]

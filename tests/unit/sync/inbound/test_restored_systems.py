@@ -42,7 +42,7 @@ async def here(tmp_path: Path) -> AsyncIterator[Town]:
 @pytest.mark.parametrize("side", BOTH)
 @pytest.mark.parametrize("polled_first", [True, False], ids=["polled first", "written first"])
 @pytest.mark.parametrize("edits", [0, 2], ids=["same version", "older version"])
-async def test_a_cancellation_never_reaches_the_visit_that_reuses_the_id(
+async def test_cancellation_never_reaches_visit_that_reuses_id(
     here: Town, side: Side, polled_first: bool, edits: int
 ) -> None:
     restored, other = here.systems[side], here.systems[side.other]
@@ -77,7 +77,7 @@ async def test_every_concurrent_write_is_preceded_by_a_read(here: Town) -> None:
     assert visits(here, E) == [(BORIS, hour, "booked") for hour in (13, 14, 15)]
 
 
-async def test_the_patient_is_compared_even_if_version_and_time_match(here: Town) -> None:
+async def test_patient_is_compared_even_if_version_and_time_match(here: Town) -> None:
     ref = here.emias.put("visit", visit(E, ANNA, 9))
     await here.settles()
     here.emias.mixes_up("visit", ref, here.emias.put("visit", visit(E, BORIS, 10)))
@@ -87,7 +87,7 @@ async def test_the_patient_is_compared_even_if_version_and_time_match(here: Town
     assert (here.emias.written("visit"), await here.states("visit")) == ([], {"quarantined": 1})
 
 
-async def test_a_reused_id_of_a_deleted_record_is_a_new_record(here: Town) -> None:
+async def test_reused_id_of_deleted_record_is_a_new_record(here: Town) -> None:
     restore = here.emias.back_up()
     ref = here.emias.put("result", result(ANNA, "lost"))
     await here.settles()
@@ -99,7 +99,7 @@ async def test_a_reused_id_of_a_deleted_record_is_a_new_record(here: Town) -> No
     assert results(here, G) == [("new", BORIS)]
 
 
-async def test_a_created_copy_can_receive_the_id_of_a_lost_one(here: Town) -> None:
+async def test_created_copy_can_receive_id_of_lost_copy(here: Town) -> None:
     restore = here.gosuslugi.back_up()
     here.emias.put("result", result(ANNA, "first"))
     await here.settles()
@@ -128,7 +128,7 @@ async def test_edits_that_reuse_a_version_are_propagated(here: Town, lost_edits:
     assert [found for found in await here.database.read(drift.standing) if found.risk == "breaking"] == []
 
 
-async def test_a_write_to_a_reverted_record_also_repeats_the_lost_updates(here: Town) -> None:
+async def test_write_to_reverted_record_repeats_lost_updates(here: Town) -> None:
     here.emias.put("visit", visit(E, ANNA, 9, comment="первый"))
     await here.settles()
     restore, (copy,) = here.emias.back_up(), here.gosuslugi.refs("visit")
@@ -142,7 +142,7 @@ async def test_a_write_to_a_reverted_record_also_repeats_the_lost_updates(here: 
     ]
 
 
-async def test_the_recovery_procedure_brings_both_systems_back_in_sync(here: Town) -> None:
+async def test_recovery_procedure_resynchronizes_both_systems(here: Town) -> None:
     hours = range(23)
     booked = [here.emias.put("visit", visit(E, ANNA, hour)) for hour in hours]
     await here.settles()
@@ -165,7 +165,7 @@ async def test_the_recovery_procedure_brings_both_systems_back_in_sync(here: Tow
     assert await here.states("visit") == {"level": 24}
 
 
-async def test_a_delayed_response_from_before_the_restore_is_ignored(here: Town) -> None:
+async def test_delayed_response_from_before_restore_is_ignored(here: Town) -> None:
     restore = here.emias.back_up()
     ref = here.emias.put("result", result(ANNA, "lab", conclusion="до"))
     delayed = here.context.map_observation(here.emias.seen("result", ref))
@@ -179,7 +179,7 @@ async def test_a_delayed_response_from_before_the_restore_is_ignored(here: Town)
 
 
 @pytest.mark.parametrize("change", ["upgraded row", "new time", "clock skew"])
-async def test_an_unchanged_record_causes_no_write_and_is_skipped_afterward(here: Town, change: str) -> None:
+async def test_unchanged_record_causes_no_write_and_is_skipped_afterward(here: Town, change: str) -> None:
     here.context.skews[E] = 40.5
     ref = here.emias.put("visit", visit(E, ANNA, 9))
     await here.settles()
@@ -199,7 +199,7 @@ async def test_an_unchanged_record_causes_no_write_and_is_skipped_afterward(here
     assert await here.database.read(lambda tx: refs.unchanged_refs(tx, "visit", "emias", listed)) == set()
 
 
-async def test_an_update_is_not_sent_to_an_id_that_does_not_exist(here: Town) -> None:
+async def test_update_is_not_sent_to_nonexistent_id(here: Town) -> None:
     restore = here.emias.back_up()
     here.emias.put("visit", visit(E, ANNA, 9))
     await here.settles()

@@ -1,4 +1,4 @@
-"""Records that are listed again as they were are not mapped, and still show what a system has changed."""
+"""Unchanged records in a list are not all mapped, but schema drift in them is still detected."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from medmost.sync.pairs.context import Context, MappedObservation
 from simulation.portals import Flavour
 from unit.sync.test_exchange_rules import Bench, G
 
-MANY = 200
+COUNT = 200
 
 
 @pytest.fixture
@@ -28,8 +28,8 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
 
 @pytest.fixture
 def listed(bench: Bench) -> list[Observation]:
-    """What Gosuslugi lists of many people who are level."""
-    people = [bench.people.fresh("policy", f"77564108{number:08d}") for number in range(MANY)]
+    """Synchronize many policies and return the Gosuslugi list of them."""
+    people = [bench.people.fresh("policy", f"77564108{number:08d}") for number in range(COUNT)]
     for side in BOTH:
         page = [
             Observation(
@@ -41,7 +41,7 @@ def listed(bench: Bench) -> list[Observation]:
             )
             for number, one in enumerate(people)
         ]
-        lists(bench, page)
+        ingest_page(bench, page)
     assert bench.database.look(lambda tx: tx.execute("SELECT DISTINCT state FROM pair").fetchall()) == [
         ("level",)
     ]
@@ -51,7 +51,7 @@ def listed(bench: Bench) -> list[Observation]:
     ]
 
 
-def lists(bench: Bench, page: Sequence[Observation]) -> int:
+def ingest_page(bench: Bench, page: Sequence[Observation]) -> int:
     return bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number
 
 
@@ -64,36 +64,34 @@ def test_few_unchanged_records_are_mapped(
     bench: Bench, listed: list[Observation], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     mapped: list[str] = []
-    right = Context.map_page
+    original = Context.map_page
 
     def count(context: Context, page: Sequence[Observation], *, indexed: bool) -> list[MappedObservation]:
         mapped.extend(one.ref for one in page)
-        return right(context, page, indexed=indexed)
+        return original(context, page, indexed=indexed)
 
     monkeypatch.setattr(Context, "map_page", count)
     new = msgspec.structs.replace(changed(listed[77], Телефон="+7(910)7777777"), version=2)
-    assert lists(bench, [*listed[:77], new, *listed[78:]]) == 1
+    assert ingest_page(bench, [*listed[:77], new, *listed[78:]]) == 1
     assert "77" in mapped
     assert MIN_SAMPLE_SIZE <= len(mapped) <= 2 * MIN_SAMPLE_SIZE
 
 
-def test_unchanged_records_show_that_their_system_writes_other_codes(
-    bench: Bench, listed: list[Observation]
-) -> None:
+def test_changed_codes_are_detected_in_unchanged_records(bench: Bench, listed: list[Observation]) -> None:
     """rule: held-field"""
     held = bench.context.watch.held
-    lists(bench, [changed(one, Пол="1-M") for one in listed])
+    ingest_page(bench, [changed(one, Пол="1-M") for one in listed])
     assert held == {(G, "policy"): {"sex"}}
-    lists(bench, listed)
+    ingest_page(bench, listed)
     assert held == {}
 
 
-def test_transaction_that_is_tried_again_maps_nothing_twice(bench: Bench, listed: list[Observation]) -> None:
-    news = [msgspec.structs.replace(changed(one, Телефон="+7(910)7777777"), version=2) for one in listed]
+def test_retried_transaction_maps_nothing_twice(bench: Bench, listed: list[Observation]) -> None:
+    updates = [msgspec.structs.replace(changed(one, Телефон="+7(910)7777777"), version=2) for one in listed]
     mapped: dict[int, MappedObservation] = {}
 
     def page(tx: Transaction) -> int:
-        return ingest_list_page(tx, bench.context, news, act="poll", mapped=mapped).number
+        return ingest_list_page(tx, bench.context, updates, act="poll", mapped=mapped).number
 
     def fails(tx: Transaction) -> None:
         page(tx)
@@ -102,15 +100,13 @@ def test_transaction_that_is_tried_again_maps_nothing_twice(bench: Bench, listed
     with pytest.raises(ZeroDivisionError):
         bench.database.do(fails)
     before = dict(mapped)
-    assert bench.database.do(page) == MANY
-    assert len(before) == MANY
-    assert all(mapped[place] is one for place, one in before.items())
+    assert bench.database.do(page) == COUNT
+    assert len(before) == COUNT
+    assert all(mapped[index] is one for index, one in before.items())
 
 
-def test_records_that_were_found_unchanged_before_are_counted_and_not_mapped(
-    bench: Bench, listed: list[Observation]
-) -> None:
-    heads = [msgspec.structs.replace(one, doc={"id": one.ref}, known=True) for one in listed]
+def test_known_unchanged_records_are_counted_but_not_mapped(bench: Bench, listed: list[Observation]) -> None:
+    headers = [msgspec.structs.replace(one, doc={"id": one.ref}, known=True) for one in listed]
     new = msgspec.structs.replace(changed(listed[7], Телефон="+7(910)7777777"), version=2)
 
     def counted() -> Counter[str]:
@@ -119,21 +115,19 @@ def test_records_that_were_found_unchanged_before_are_counted_and_not_mapped(
 
     before = counted()
     mapped: dict[int, MappedObservation] = {}
-    page, left_out = [*heads[:7], new, *heads[8:100]], {(G, "policy"): MANY - 100}
+    page, left_out = [*headers[:7], new, *headers[8:100]], {(G, "policy"): COUNT - 100}
     learned = bench.database.do(
         lambda tx: ingest_list_page(tx, bench.context, page, act="poll", mapped=mapped, unchanged=left_out)
     ).number
     now = counted()
     assert (learned, list(mapped)) == (1, [7])
-    assert now["detected"] - before["detected"] == MANY
-    assert now["unchanged"] - before["unchanged"] == MANY - 1
+    assert now["detected"] - before["detected"] == COUNT
+    assert now["unchanged"] - before["unchanged"] == COUNT - 1
     assert bench.context.watch.held == {}
 
 
-def test_record_that_another_process_has_changed_meanwhile_is_found_by_its_key(
-    bench: Bench, listed: list[Observation]
-) -> None:
-    """A transaction that is tried again meets it as news, though it was mapped as an unchanged one."""
+def test_record_changed_by_another_process_is_found_by_key(bench: Bench, listed: list[Observation]) -> None:
+    """A retried transaction treats the record as changed, although it was mapped as unchanged."""
     mapped: dict[int, MappedObservation] = {}
 
     def page(tx: Transaction) -> int:

@@ -1,4 +1,4 @@
-"""Which due deliveries leave, and which wait without having been tried."""
+"""Which due deliveries are claimed, and which wait without an attempt."""
 
 from __future__ import annotations
 
@@ -40,21 +40,21 @@ from unit.sync.test_exchange_rules import LOST, NUMBER, Bench, E, G
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Flavour())
-    yield one
-    one.close()
+    item = Bench(tmp_path, Flavour())
+    yield item
+    item.close()
 
 
 @pytest.fixture
 def due(bench: Bench) -> Bench:
-    """One policy of Gosuslugi that EMIAS lacks."""
+    """Create one Gosuslugi policy that is missing from EMIAS."""
     bench.enter(G)
     bench.sees()
     return bench
 
 
 def visits(bench: Bench, number: int, patient: str = NUMBER) -> None:
-    """So many visits at Gosuslugi that EMIAS lacks."""
+    """Create `number` Gosuslugi visits that are missing from EMIAS."""
     for _ in range(number):
         fields = bench.people.fresh("visit", patient)
         bench.portals[G].put("visit", bench.people.document("visit", G, fields))
@@ -71,8 +71,8 @@ def waits(bench: Bench) -> list[str]:
     return [reason for (reason,) in bench.database.look(lambda tx: tx.execute(query).fetchall())]
 
 
-def changes(bench: Bench, change: Callable[[PairRow], None], *, plans: bool = False) -> None:
-    """Changes the first pair as it is kept."""
+def edit_pair(bench: Bench, change: Callable[[PairRow], None], *, plans: bool = False) -> None:
+    """Apply `change` to the first stored pair."""
 
     def write(tx: Any) -> None:
         work = UnitOfWork(tx, bench.context, "test")
@@ -86,66 +86,64 @@ def changes(bench: Bench, change: Callable[[PairRow], None], *, plans: bool = Fa
     bench.database.do(write)
 
 
-# ---------------------------------------------------------------- what may not leave now
-def test_nothing_leaves_for_a_paused_system(due: Bench) -> None:
+# ---------------------------------------------------------------- blocked deliveries
+def test_nothing_is_sent_to_paused_system(due: Bench) -> None:
     due.database.do(lambda tx: settings.pause_system(tx, "emias", True))
     assert claims(due) == []
 
 
-def test_turn_without_room_leaves_nothing_in_the_journal(due: Bench) -> None:
+def test_claim_without_capacity_is_not_journaled(due: Bench) -> None:
     assert claims(due, limit=0) == []
     assert due.database.look(lambda tx: journal.newest(tx, act="claim")) == []
 
 
-def test_patients_outside_the_share_of_a_stage_wait(due: Bench) -> None:
+def test_patients_outside_rollout_percentage_wait(due: Bench) -> None:
     due.database.do(lambda tx: stages.set_stage(tx, "policy", "roll-out:1"))
     assert (claims(due), waits(due)) == ([], [WaitReason.STAGE])
 
 
-def test_new_record_waits_for_a_field_that_its_system_has_lost(due: Bench) -> None:
-    """rule: held-field. It would be made without it."""
+def test_create_waits_for_held_field(due: Bench) -> None:
+    """The record would otherwise be created without the field (rule: held-field)."""
     due.context.watch.hold((E, "policy"), "phone")
     assert (claims(due), waits(due)) == ([], [WaitReason.HELD_FIELD])
 
 
 @pytest.mark.parametrize("side", list(Side))
 def test_kind_waits_while_its_records_are_merged_again(due: Bench, side: Side) -> None:
-    """Those of the same system only, and other kinds go on."""
+    """Only deliveries to the same system wait, and other kinds continue."""
     visits(due, 1)
     task = Task(side, "policy", "phone", Place(0.0), due.clock.at)
     due.database.do(lambda tx: settings.set_setting(tx, TASKS_SETTING, msgspec.json.encode([task]).decode()))
-    kinds = [flight.kind for flight in claims(due, choose=lambda tx, kinds, room, take: take([1, 2]))]
+    kinds = [claimed.kind for claimed in claims(due, choose=lambda tx, kinds, room, take: take([1, 2]))]
     assert kinds == (["visit"] if side is E else ["policy", "visit"])
     assert waits(due) == ([WaitReason.HELD_FIELD] if side is E else [])
 
 
-def test_nothing_leaves_once_the_link_has_ended(bench: Bench) -> None:
-    """rule: linked-only. Its delivery was due before that."""
+def test_nothing_is_sent_after_link_ends(bench: Bench) -> None:
+    """The delivery became due before the link ended (rule: linked-only)."""
     visits(bench, 1)
     bench.database.do(lambda tx: tx.execute("DELETE FROM link"))
     assert (claims(bench), bench.due()) == ([], [])
 
 
-def test_visit_that_its_patient_asks_for_leaves_without_a_link(bench: Bench) -> None:
+def test_visit_requested_by_patient_is_sent_without_link(bench: Bench) -> None:
     bench.sees_all("visit")
     doc = bench.people.document("visit", G, bench.people.fresh("visit", STRANGER))
     seen = bench.context.map_observation(Observation(side=G, kind="visit", ref="a", version=1, doc=doc))
     seen.asked = True
     bench.database.do(lambda tx: ingest_mapped(tx, bench.context, [seen], act=CITIZEN_REQUEST))
-    assert [flight.op for flight in claims(bench)] == ["create"]
+    assert [claimed.op for claimed in claims(bench)] == ["create"]
 
 
 @pytest.mark.parametrize(("seconds", "reasons"), [(10.0, [WaitReason.UNDO]), (1e6, []), (-10.0, [])])
-def test_decision_leaves_once_it_can_no_longer_be_taken_back(
-    due: Bench, seconds: float, reasons: list[WaitReason]
-) -> None:
-    """A time far off is of before our clock was set back."""
-    changes(due, lambda row: setattr(row.pair, "undo_until", due.clock.at + seconds))
+def test_decision_is_sent_after_undo_period(due: Bench, seconds: float, reasons: list[WaitReason]) -> None:
+    """A deadline far in the future dates from before the clock was set back."""
+    edit_pair(due, lambda row: setattr(row.pair, "undo_until", due.clock.at + seconds))
     assert (len(claims(due)), waits(due)) == (not reasons, reasons)
 
 
-def test_only_creates_wait_for_the_first_reading(bench: Bench) -> None:
-    """The other half of a new record may only not have been seen yet. What is there may be changed."""
+def test_only_creates_wait_for_first_full_read(bench: Bench) -> None:
+    """The counterpart of a new record may not have been read yet. Existing records can be updated."""
     g = bench.enter(G)
     bench.hears(bench.portals[G].seen("policy", g))
     assert (claims(bench), waits(bench)) == ([], [WaitReason.FIRST_READING])
@@ -154,20 +152,20 @@ def test_only_creates_wait_for_the_first_reading(bench: Bench) -> None:
     bench.hears(Observation(side=E, kind="policy", ref="e", version=1, doc=doc))
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.hears(bench.portals[G].seen("policy", g))
-    assert [flight.op for flight in claims(bench)] == ["put"]
+    assert [claimed.op for claimed in claims(bench)] == ["put"]
 
 
-def test_copy_of_a_former_patient_is_taken_away_without_a_link(bench: Bench) -> None:
+def test_copy_of_previous_patient_is_deleted_without_link(bench: Bench) -> None:
     """rule: patient-stays"""
     bench.sees_all("result")
     fields = bench.people.fresh("result", NUMBER)
     for side, ref in ((E, "e"), (G, "a")):
         doc = bench.people.document("result", side, fields)
         bench.hears(Observation(side=side, kind="result", ref=ref, version=1, doc=doc))
-    changes(bench, lambda row: detach_record(row.pair, E, copied=True), plans=True)
+    edit_pair(bench, lambda row: detach_record(row.pair, E, copied=True), plans=True)
     bench.database.do(lambda tx: tx.execute("DELETE FROM link"))
-    flights = bench.database.do(lambda tx: claim(tx, bench.context, G, 5)).requests
-    assert [(flight.op, flight.ref) for flight in flights] == [("delete", "a")]
+    requests = bench.database.do(lambda tx: claim(tx, bench.context, G, 5)).requests
+    assert [(claimed.op, claimed.ref) for claimed in requests] == [("delete", "a")]
 
 
 def shows_another_patient(row: PairRow) -> None:
@@ -176,17 +174,17 @@ def shows_another_patient(row: PairRow) -> None:
 
 @pytest.mark.parametrize("tried", [False, True])
 def test_nothing_is_written_for_another_patient(bench: Bench, tried: bool) -> None:
-    """rule: patient-stays. Whatever has mixed them up in our own state."""
+    """This applies whatever caused the mix-up in medmost's own database (rule: patient-stays)."""
     visits(bench, 1)
     if tried:
-        lost(bench)
+        lose_request(bench)
         bench.clock.at += 60.0
-    changes(bench, shows_another_patient)
-    assert [flight.only_look for flight in claims(bench)] == ([True] if tried else [])
+    edit_pair(bench, shows_another_patient)
+    assert [claimed.only_look for claimed in claims(bench)] == ([True] if tried else [])
     assert bench.row.state == ("behind" if tried else "quarantined")
 
 
-def test_field_that_two_systems_change_in_turn_is_asked_about(bench: Bench) -> None:
+def test_field_changed_alternately_by_both_systems_causes_conflict(bench: Bench) -> None:
     """rule: two-writers"""
     g, e = bench.level()
     for _ in range(6):
@@ -197,7 +195,7 @@ def test_field_that_two_systems_change_in_turn_is_asked_about(bench: Bench) -> N
     assert bench.open() == ["last_name"]
 
 
-# ---------------------------------------------------------------- what people let past a safety stop
+# ---------------------------------------------------------------- changes approved during a safety stop
 def stopped(bench: Bench, kind: str = "policy") -> Brake:
     bench.database.do(lambda tx: brakes.hold(tx, "MM-BRAKE-RULES", kind=kind, at=bench.clock.at))
     return bench.database.look(brakes.standing)[-1]
@@ -208,61 +206,61 @@ def let_through(bench: Bench, stop: Brake, delivery: str, *, deletes: bool = Fal
 
 
 @pytest.mark.parametrize(("held", "pairs"), [(0, [2]), (5, [])])
-def test_only_what_people_let_past_a_stop_leaves(due: Bench, held: int, pairs: list[int]) -> None:
-    """As soon as there are places for it."""
+def test_only_approved_changes_pass_safety_stop(due: Bench, held: int, pairs: list[int]) -> None:
+    """They are sent as soon as a slot is free."""
     due.enter(G, "7756410834100001")
     due.sees(G)
     stop = stopped(due)
     assert claims(due) == []
     let_through(due, stop, "2.emias")
-    wire = SlotsSnapshot(Bulkheads(5), {"policy": held}, {})
-    assert [flight.pair for flight in claims(due, wire=wire)] == pairs
+    slots = SlotsSnapshot(Bulkheads(5), {"policy": held}, {})
+    assert [claimed.pair for claimed in claims(due, wire=slots)] == pairs
 
 
-def test_stop_of_one_kind_holds_no_other(due: Bench) -> None:
-    """The visit was let past a stop that is over."""
+def test_stop_of_one_kind_does_not_block_others(due: Bench) -> None:
+    """The visit was approved during a stop that has since ended."""
     visits(due, 1)
     let_through(due, stopped(due, "visit"), "2.emias")
     due.database.do(lambda tx: brakes.release(tx, brakes.standing(tx), "", due.clock.at))
     stopped(due)
-    assert [flight.kind for flight in claims(due)] == ["visit"]
+    assert [claimed.kind for claimed in claims(due)] == ["visit"]
 
 
-def test_record_that_another_stop_holds_does_not_keep_others_back(due: Bench) -> None:
+def test_record_held_by_another_stop_does_not_block_others(due: Bench) -> None:
     visits(due, 1)
     let_through(due, stopped(due), "1.emias")
     due.database.do(lambda tx: brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=due.clock.at))
     let_through(due, stopped(due, "visit"), "2.emias")
-    assert [flight.kind for flight in claims(due)] == ["visit"]
+    assert [claimed.kind for claimed in claims(due)] == ["visit"]
 
 
 @pytest.mark.parametrize("deletes", [False, True])
-def test_change_that_became_a_deletion_is_held_again(bench: Bench, deletes: bool) -> None:
-    """Unless a second person has let the deletion pass."""
+def test_update_that_became_a_delete_is_held_again(bench: Bench, deletes: bool) -> None:
+    """The delete is sent only if a second operator has approved deletes."""
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     let_through(bench, stopped(bench), "1.emias", deletes=deletes)
     bench.portals[G].remove("policy", g)
     bench.sees(G)
-    assert [flight.op for flight in claims(bench)] == (["delete"] if deletes else [])
+    assert [claimed.op for claimed in claims(bench)] == (["delete"] if deletes else [])
     assert (claims(bench), bench.due()) == ([], [("emias", "in_flight" if deletes else "due")])
 
 
-# ---------------------------------------------------------------- whose turn it is
-def test_only_rows_that_a_broker_names_are_taken(due: Bench) -> None:
+# ---------------------------------------------------------------- scheduling
+def test_only_deliveries_named_by_broker_are_claimed(due: Bench) -> None:
     due.enter(G, "7756410834100001")
     due.sees(G)
-    assert [one.pair for one in claims(due, choose=lambda tx, kinds, room, take: take([2]))] == [2]
+    assert [item.pair for item in claims(due, choose=lambda tx, kinds, room, take: take([2]))] == [2]
 
 
-def test_patient_with_many_requests_on_the_wire_waits_a_moment(bench: Bench) -> None:
+def test_patient_with_many_requests_in_flight_waits(bench: Bench) -> None:
     visits(bench, 2)
-    wire = SlotsSnapshot(Bulkheads(10), {}, {patient_index(CIPHER, NUMBER): 1})
-    assert (len(claims(bench, wire=wire)), waits(bench)) == (1, [WaitReason.TURN])
+    slots = SlotsSnapshot(Bulkheads(10), {}, {patient_index(CIPHER, NUMBER): 1})
+    assert (len(claims(bench, wire=slots)), waits(bench)) == (1, [WaitReason.TURN])
 
 
-def test_records_without_a_patient_wait_for_nobody(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_non_personal_records_have_no_patient_limit(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     mapping = load_mappings()["organization"]
     monkeypatch.setitem(bench.context.mappings, "organization", mapping)
     bench.sees_all("policy")
@@ -274,116 +272,114 @@ def test_records_without_a_patient_wait_for_nobody(bench: Bench, monkeypatch: py
         doc = mapping.write(E, fields | {"oid": f"1.2.643.5.1.13.13.12.2.77.{number}"}, None)
         bench.hears(Observation(side=E, kind="organization", ref=str(number), version=1, doc=doc))
     places = Bulkheads(10)
-    for _ in range(3):  # quick answers bring a kind more places than one patient may have
+    for _ in range(3):  # fast responses raise the kind's limit above the per-patient limit
         places.leave("organization", bench.clock.at)
         places.finish_request("organization", bench.clock.at, bench.clock.at)
-    wire = SlotsSnapshot(places, {}, {})
-    flights = bench.database.do(lambda tx: claim(tx, bench.context, G, 5, wire=wire)).requests
-    assert len(flights) == 3
+    slots = SlotsSnapshot(places, {}, {})
+    requests = bench.database.do(lambda tx: claim(tx, bench.context, G, 5, wire=slots)).requests
+    assert len(requests) == 3
 
 
 @pytest.mark.parametrize(("kinds", "limit", "more"), [(1, 5, False), (1, 1, True), (2, 5, True)])
-def test_next_claim_follows_at_once_where_it_may_find_something(
-    due: Bench, kinds: int, limit: int, more: bool
-) -> None:
+def test_claim_reports_whether_more_work_may_be_due(due: Bench, kinds: int, limit: int, more: bool) -> None:
     visits(due, kinds - 1)
     assert due.database.do(lambda tx: claim(tx, due.context, E, limit)).more is more
 
 
-def test_kind_whose_places_are_taken_waits(due: Bench) -> None:
+def test_kind_without_free_slots_waits(due: Bench) -> None:
     assert claims(due, wire=SlotsSnapshot(Bulkheads(5), {"policy": 5}, {})) == []
     assert due.due() == [("emias", "due")]
 
 
 def test_request_that_outlives_its_lease_is_not_sent_twice(due: Bench) -> None:
-    """rule: one-request-at-a-time. Our machine slept; the answer may still come, and then it counts."""
-    (flight,) = claims(due)
+    """The machine was suspended. A response that still arrives is accepted (rule: one-request-at-a-time)."""
+    (claimed,) = claims(due)
     due.clock.at += due.context.lease + 1.0
-    assert claims(due, aloft={flight.pair: flight.token}) == []
+    assert claims(due, aloft={claimed.pair: claimed.token}) == []
     assert due.due() == [("emias", "in_flight")]
-    answer = Observation(side=E, kind="policy", ref="e", version=1, doc=flight.doc, origin=flight.origin)
-    outcome = Outcome(flight=flight, what=SendResult.OK, seen=answer)
+    response = Observation(side=E, kind="policy", ref="e", version=1, doc=claimed.doc, origin=claimed.origin)
+    outcome = Outcome(flight=claimed, what=SendResult.OK, seen=response)
     due.database.do(lambda tx: apply_results(tx, due.context, [outcome], lambda: 0.5))
     assert (due.row.state, due.due()) == ("level", [])
 
 
-def test_delivery_that_another_process_took_over_waits_for_our_request(due: Bench) -> None:
+def test_delivery_claimed_by_another_process_waits_for_local_request(due: Bench) -> None:
     """rule: one-request-at-a-time"""
-    (flight,) = claims(due)
+    (claimed,) = claims(due)
     due.clock.at += due.context.lease + 1.0
-    (theirs,) = claims(due)
+    (other,) = claims(due)
     due.clock.at += due.context.lease + 1.0
-    assert theirs.token != flight.token
-    assert claims(due, aloft={flight.pair: flight.token}) == []
+    assert other.token != claimed.token
+    assert claims(due, aloft={claimed.pair: claimed.token}) == []
     assert waits(due) == [WaitReason.TURN]
 
 
-# ---------------------------------------------------------------- what is on record
-def test_value_that_loses_is_on_record_once_the_winning_one_leaves(bench: Bench) -> None:
-    """rule: owner-decides. The phone is the citizen's at Gosuslugi, the insurer is known at EMIAS."""
+# ---------------------------------------------------------------- recorded decisions
+def test_losing_value_is_recorded_when_winner_is_sent(bench: Bench) -> None:
+    """Gosuslugi owns the phone number and EMIAS owns the insurer (rule: owner-decides)."""
     g, e = bench.level()
     bench.portals[G].edit("policy", g, **{"Телефон": "+7(910)1111111", "Страховая организация": "Первая"})
     insurer = {**bench.shown(E, e)["insurer"], "name": "Вторая"}
     bench.portals[E].edit("policy", e, phone="+79102222222", insurer=insurer)
     bench.sees()
-    assert [flight.doc["phone"] for flight in claims(bench) if flight.doc] == ["+79101111111"]
+    assert [claimed.doc["phone"] for claimed in claims(bench) if claimed.doc] == ["+79101111111"]
     decided = bench.database.look(lambda tx: listed_conflicts(tx, CIPHER, "decided"))
-    assert [(one.field, one.gosuslugi, one.emias) for one in decided] == [
+    assert [(item.field, item.gosuslugi, item.emias) for item in decided] == [
         ("phone", "+79101111111", "+79102222222")
     ]
     bench.deliver(G)
     decided = bench.database.look(lambda tx: listed_conflicts(tx, CIPHER, "decided"))
-    assert sorted((one.field, one.emias) for one in decided) == [
+    assert sorted((item.field, item.emias) for item in decided) == [
         ("insurer_name", "Вторая"),
         ("phone", "+79102222222"),
     ]
 
 
-# ---------------------------------------------------------------- what is sent again
-def lost(bench: Bench) -> None:
+# ---------------------------------------------------------------- retries
+def lose_request(bench: Bench) -> None:
     bench.step(bench.begins(E), Transient(*LOST))
     bench.settle()
 
 
 @pytest.mark.parametrize("meanwhile", ["nothing", "source deleted", "pair held", "visit cancelled"])
-def test_lost_create_is_repeated_only_while_it_is_still_wanted(bench: Bench, meanwhile: str) -> None:
+def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile: str) -> None:
     """rule: look-before-repeat"""
     visits(bench, 1)
-    lost(bench)
+    lose_request(bench)
     (ref,) = bench.portals[G].refs("visit")
     if meanwhile == "source deleted":
         bench.portals[G].remove("visit", ref)
     elif meanwhile == "visit cancelled":
         bench.portals[G].edit("visit", ref, **{"Статус записи": "Отклонена"})
     elif meanwhile == "pair held":
-        changes(bench, lambda row: setattr(row.pair, "hold", Hold.QUARANTINED))
+        edit_pair(bench, lambda row: setattr(row.pair, "hold", Hold.QUARANTINED))
     bench.sees_all("visit")
     bench.clock.at += 60.0
-    (flight,) = claims(bench)
-    assert (flight.again, flight.only_look) == (True, meanwhile != "nothing")
+    (claimed,) = claims(bench)
+    assert (claimed.again, claimed.only_look) == (True, meanwhile != "nothing")
     sent = bench.row.pair.emias.sent
     assert sent is not None
-    assert (sent.until > bench.clock.at) is (meanwhile == "nothing")  # it may arrive for so long again
+    assert (sent.until > bench.clock.at) is (meanwhile == "nothing")  # the retry extends the deadline
 
 
-def test_lost_create_never_overwrites_what_somebody_entered_there(due: Bench) -> None:
+def test_lost_create_never_overwrites_user_record(due: Bench) -> None:
     """rule: look-before-repeat"""
-    (flight,) = claims(due)
-    due.hears(Observation(side=E, kind="policy", ref="theirs", version=1, doc=flight.doc))
+    (claimed,) = claims(due)
+    due.hears(Observation(side=E, kind="policy", ref="theirs", version=1, doc=claimed.doc))
     due.clock.at += due.context.lease + 1.0
-    (again,) = claims(due)
-    assert (again.op, again.ref, again.base) == ("create", None, None)
-    assert again.repeat  # it counts against the retries that its system is given
+    (retry,) = claims(due)
+    assert (retry.op, retry.ref, retry.base) == ("create", None, None)
+    assert retry.repeat  # it counts against the system's retry budget
 
 
-def test_lost_create_does_not_revive_what_somebody_deleted_there(due: Bench) -> None:
+def test_lost_create_does_not_restore_deleted_record(due: Bench) -> None:
     """rule: look-before-repeat"""
-    (flight,) = claims(due)
-    theirs = Observation(side=E, kind="policy", ref="theirs", version=1, doc=flight.doc)
-    due.hears(theirs)
-    due.hears(msgspec.structs.replace(theirs, version=2, doc=None))
+    (claimed,) = claims(due)
+    other = Observation(side=E, kind="policy", ref="theirs", version=1, doc=claimed.doc)
+    due.hears(other)
+    due.hears(msgspec.structs.replace(other, version=2, doc=None))
     due.clock.at += due.context.lease + 1.0
-    assert [again.only_look for again in claims(due)] == [True]
+    assert [retry.only_look for retry in claims(due)] == [True]
 
 
 @pytest.mark.parametrize(
@@ -394,90 +390,90 @@ def test_lost_create_does_not_revive_what_somebody_deleted_there(due: Bench) -> 
         (1, WaitReason.AT_WORK, True),
     ],
 )
-def test_only_what_has_reached_its_system_counts_as_a_repetition(
+def test_only_request_that_reached_system_counts_as_retry(
     due: Bench, tries: int, reason: WaitReason, repeat: bool
 ) -> None:
-    """A system is given so many retries, and no more."""
+    """Each system has a limited retry budget."""
     query = "UPDATE delivery SET attempts = ?, reason = ?"
     due.database.do(lambda tx: tx.execute(query, (tries, reason.value)))
-    assert [flight.repeat for flight in claims(due)] == [repeat]
+    assert [claimed.repeat for claimed in claims(due)] == [repeat]
 
 
-def test_lost_change_is_looked_for_and_worked_out_anew(bench: Bench) -> None:
-    """rule: look-before-repeat. Each change has an idempotency key of its own."""
+def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
+    """Each update has its own idempotency key (rule: look-before-repeat)."""
     g, _ = bench.level()
     keys = []
     for phone in ("+7(910)1111111", "+7(910)2222222"):
         bench.edit(G, g, "phone", phone)
         bench.sees(G)
-        (flight,) = claims(bench)
-        keys.append(flight.key)
-        assert (flight.op, flight.origin) == ("put", None)
+        (claimed,) = claims(bench)
+        keys.append(claimed.key)
+        assert (claimed.op, claimed.origin) == ("put", None)
         error = Transient("MM-SYS-DOWN", "", "", arrived=False)
-        outcome = Outcome(flight=flight, what=SendResult.WAIT, error=error)
+        outcome = Outcome(flight=claimed, what=SendResult.WAIT, error=error)
         bench.database.do(
             lambda tx, outcome=outcome: apply_results(tx, bench.context, [outcome], lambda: 0.5)
         )
         bench.clock.at += 600.0
     assert len(set(keys)) == 2
-    lost(bench)
+    lose_request(bench)
     bench.clock.at += 60.0
-    (flight,) = claims(bench)
-    assert (flight.again, flight.only_look) == (True, True)
+    (claimed,) = claims(bench)
+    assert (claimed.again, claimed.only_look) == (True, True)
 
 
 def test_delete_needs_no_document(bench: Bench) -> None:
     g, _ = bench.level()
     bench.portals[G].remove("policy", g)
     bench.sees(G)
-    assert [(flight.op, flight.doc, flight.base) for flight in claims(bench)] == [("delete", None, None)]
+    assert [(claimed.op, claimed.doc, claimed.base) for claimed in claims(bench)] == [("delete", None, None)]
 
 
-def test_create_can_be_looked_for_by_its_natural_key(due: Bench) -> None:
+def test_create_includes_natural_key_for_search(due: Bench) -> None:
     """rule: look-before-repeat"""
-    (flight,) = claims(due)
-    assert flight.natural == {"policyNumber": NUMBER}
+    (claimed,) = claims(due)
+    assert claimed.natural == {"policyNumber": NUMBER}
 
 
-def test_create_keeps_its_key_until_it_is_done(due: Bench) -> None:
-    """Though we believe that the first try never left: the system may know better."""
+def test_create_retains_idempotency_key_until_done(due: Bench) -> None:
+    """The first attempt may have reached the system even if it appears not to have been sent."""
     keys = []
     for _ in range(2):
-        (flight,) = claims(due)
-        keys.append(flight.key)
+        (claimed,) = claims(due)
+        keys.append(claimed.key)
         error = Transient("MM-SYS-DOWN", "", "", arrived=False)
-        outcome = Outcome(flight=flight, what=SendResult.WAIT, error=error)
+        outcome = Outcome(flight=claimed, what=SendResult.WAIT, error=error)
         due.database.do(lambda tx, outcome=outcome: apply_results(tx, due.context, [outcome], lambda: 0.5))
         due.clock.at += 600.0
     assert keys[0] == keys[1]
 
 
-# ---------------------------------------------------------------- rows of a history
+# ---------------------------------------------------------------- history rows
 def request(bench: Bench) -> Doc:
-    """A request at both systems; EMIAS has gone on with it. Returns it as Gosuslugi shows it."""
+    """Synchronize a request, add a history row in EMIAS and return the Gosuslugi document."""
     bench.sees_all("request")
     doc = bench.people.document("request", G, bench.people.fresh("request", NUMBER))
     bench.hears(Observation(side=G, kind="request", ref="g", version=1, doc=doc))
-    (flight,) = claims(bench)
-    longer = bench.people.with_row(E, flight.doc or {}, 3)
-    answer = Observation(side=E, kind="request", ref="e", version=1, doc=longer, origin=flight.origin)
-    outcome = Outcome(flight=flight, what=SendResult.OK, seen=answer)
+    (claimed,) = claims(bench)
+    longer = bench.people.with_row(E, claimed.doc or {}, 3)
+    response = Observation(side=E, kind="request", ref="e", version=1, doc=longer, origin=claimed.origin)
+    outcome = Outcome(flight=claimed, what=SendResult.OK, seen=response)
     bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
     return doc
 
 
 @pytest.mark.parametrize(("shown", "noted"), [(True, 1), (False, 2)])
-def test_new_rows_of_a_history_are_noted_with_their_channel(bench: Bench, shown: bool, noted: int) -> None:
-    """For the people who look at the request."""
+def test_new_history_rows_record_their_channel(bench: Bench, shown: bool, noted: int) -> None:
+    """The channel is shown to operators who view the request."""
     request(bench)
-    if not shown:  # the portal has none of the rows any more
-        changes(bench, lambda row: (row.pair.gosuslugi.now or {}).update(history=None))
+    if not shown:  # the portal no longer has any of the rows
+        edit_pair(bench, lambda row: (row.pair.gosuslugi.now or {}).update(history=None))
     assert len(bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).requests) == 1
     assert list(bench.row.pair.row_channels.values()) == [bench.context.kind("request").channel] * noted
 
 
-def test_rows_that_leave_for_emias_need_no_channel(bench: Bench) -> None:
+def test_rows_sent_to_emias_need_no_channel(bench: Bench) -> None:
     newer = bench.people.with_row(G, request(bench), 4)
     bench.hears(Observation(side=G, kind="request", ref="g", version=2, doc=newer))
-    assert [flight.op for flight in claims(bench)] == ["put"]
+    assert [claimed.op for claimed in claims(bench)] == ["put"]
     assert bench.row.pair.row_channels == {}

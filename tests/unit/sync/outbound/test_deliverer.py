@@ -1,4 +1,4 @@
-"""The loop that delivers to one side: nothing that landed is left lying, whenever it lands."""
+"""The delivery loop of one side processes every response, whenever it arrives."""
 
 from __future__ import annotations
 
@@ -19,19 +19,19 @@ from medmost.sync.outbound.claim import claim
 from support.memory.app import HandClock, Town, town
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
-NOTHING_OWED = dict.fromkeys(("due", "in_flight", "waiting", "awaiting_answer", "dead"), 0)
+NO_PENDING = dict.fromkeys(("due", "in_flight", "waiting", "awaiting_answer", "dead"), 0)
 
 
 def policies(here: Town, number: int) -> None:
-    """So many at EMIAS, of which Gosuslugi has not heard."""
+    """Create `number` EMIAS policies that are missing from Gosuslugi."""
     mapping = here.context.mappings["policy"]
-    for one in range(number):
-        fields = {**POLICY, "policy_number": f"775641083412345{one}", "snils": None}
+    for first in range(number):
+        fields = {**POLICY, "policy_number": f"775641083412345{first}", "snils": None}
         here.emias.put("policy", mapping.write(Side.EMIAS, fields, None))
 
 
 class SlowCommits:
-    """A state whose commits outlast the flights, and readers as they are."""
+    """A database whose commits take longer than the requests. Reads are unaffected."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -44,18 +44,18 @@ class SlowCommits:
         return result
 
 
-async def test_answers_during_a_commit_are_settled(tmp_path: Path) -> None:
+async def test_responses_during_commit_are_processed(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         policies(here, 5)
         await here.engine.poll_once()
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
-        deliverer.database = SlowCommits(here.database)  # type: ignore[assignment]  # what the loop asks of it
+        deliverer.database = SlowCommits(here.database)  # type: ignore[assignment]  # partial stub
         assert await deliverer.run_until_idle(1.0)
-        assert await here.database.read(deliveries.pending) == NOTHING_OWED
+        assert await here.database.read(deliveries.pending) == NO_PENDING
         assert await here.states("policy") == {"level": 5}
 
 
-async def test_the_end_waits_for_answers_on_the_wire(tmp_path: Path) -> None:
+async def test_shutdown_waits_for_requests_in_flight(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         policies(here, 2)
         await here.engine.poll_once()
@@ -65,14 +65,12 @@ async def test_the_end_waits_for_answers_on_the_wire(tmp_path: Path) -> None:
         assert await here.states("policy") == {"level": 2}
 
 
-async def test_a_late_answer_outlives_other_commits(tmp_path: Path) -> None:
-    """One request is on the wire while the answer to another is committed:
-    its own answer is settled after that.
-    """
+async def test_late_response_is_processed_after_other_commits(tmp_path: Path) -> None:
+    """One request is still in flight when another response is committed, and is processed afterward."""
     async with town(tmp_path) as here:
         policies(here, 2)
         await here.engine.poll_once()
-        plain, calls = here.gosuslugi.write, 0
+        original, calls = here.gosuslugi.write, 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls
@@ -81,17 +79,17 @@ async def test_a_late_answer_outlives_other_commits(tmp_path: Path) -> None:
                 async with asyncio.timeout(60):
                     while await here.states("policy") != {"level": 1, "behind": 1}:
                         await asyncio.sleep(0.01)
-            return await plain(wanted)
+            return await original(wanted)
 
-        here.gosuslugi.write = write  # type: ignore[method-assign]  # the same call, one of them late
+        here.gosuslugi.write = write  # type: ignore[method-assign]  # delays the first call
         assert await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
         assert await here.states("policy") == {"level": 2}
 
 
-async def test_a_new_change_leaves_while_another_answer_is_awaited(
+async def test_new_change_is_sent_while_another_request_is_in_flight(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(deliver, "IDLE_SECONDS", 60.0)  # the sweep would find it, too, much later
+    monkeypatch.setattr(deliver, "IDLE_SECONDS", 60.0)  # rule out the periodic scan
     async with town(tmp_path) as here:
         mapping = here.context.mappings["policy"]
         refs = [
@@ -101,48 +99,46 @@ async def test_a_new_change_leaves_while_another_answer_is_awaited(
             for number in ("7756410834123450", "7756410834123451")
         ]
         await here.settles()
-        plain, answer = here.gosuslugi.write, asyncio.Event()
+        original, respond = here.gosuslugi.write, asyncio.Event()
 
         async def write(wanted: Any) -> Any:
             if wanted.doc["Телефон"] == "+7(916)0000001":
-                await answer.wait()
-            return await plain(wanted)
+                await respond.wait()
+            return await original(wanted)
 
-        here.gosuslugi.write = write  # type: ignore[method-assign]  # the same call, one of them held
+        here.gosuslugi.write = write  # type: ignore[method-assign]  # blocks one call
         deliverer, stop = here.engine.deliverers[Side.GOSUSLUGI], asyncio.Event()
         running = asyncio.create_task(deliverer.run(stop))
         here.emias.edit("policy", refs[0], phone="+79160000001")
         await here.engine.pollers[Side.EMIAS].poll_once("policy")
         async with asyncio.timeout(60):
-            while await here.database.read(deliveries.pending) != {**NOTHING_OWED, "in_flight": 1}:
+            while await here.database.read(deliveries.pending) != {**NO_PENDING, "in_flight": 1}:
                 await asyncio.sleep(0.01)
             here.emias.edit("policy", refs[1], phone="+79160000002")
             await here.engine.pollers[Side.EMIAS].poll_once("policy")
-            while not any(doc["Телефон"] == "+7(916)0000002" for doc in shown(here)):
+            while not any(doc["Телефон"] == "+7(916)0000002" for doc in remote_policies(here)):
                 await asyncio.sleep(0.005)
         stop.set()
-        answer.set()
+        respond.set()
         await running
 
 
-async def test_a_clock_that_jumps_sends_nothing_twice(tmp_path: Path) -> None:
-    """By the clock its lease is over, yet the request is on our own wire:
-    the lease goes on, and its answer settles.
-    """
+async def test_clock_jump_sends_nothing_twice(tmp_path: Path) -> None:
+    """The lease appears expired while this process's request is in flight, so it is extended."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         mapping = here.context.mappings["policy"]
         ref = here.emias.put("policy", mapping.write(Side.EMIAS, {**POLICY, "snils": None}, None))
         await here.settles()
-        plain, answer, calls = here.gosuslugi.write, asyncio.Event(), 0
+        original, respond, calls = here.gosuslugi.write, asyncio.Event(), 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls
             calls += 1
-            await answer.wait()
-            return await plain(wanted)
+            await respond.wait()
+            return await original(wanted)
 
-        here.gosuslugi.write = write  # type: ignore[method-assign]  # the same call, held
+        here.gosuslugi.write = write  # type: ignore[method-assign]  # blocks the call
         here.emias.edit("policy", ref, phone="+79160000001")
         await here.engine.pollers[Side.EMIAS].poll_once("policy")
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
@@ -151,12 +147,12 @@ async def test_a_clock_that_jumps_sends_nothing_twice(tmp_path: Path) -> None:
             await asyncio.sleep(0)
             clock.at += 2 * here.context.lease
         assert calls == 1
-        answer.set()
+        respond.set()
         assert await deliverer.run_until_idle(1.0)
         assert (calls, await here.states("policy")) == (1, {"level": 1})
 
 
-async def test_creates_leave_once_their_side_has_been_read(tmp_path: Path) -> None:
+async def test_creates_are_sent_once_target_has_been_read(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         here.emias.put(
             "policy", here.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
@@ -170,51 +166,50 @@ async def test_creates_leave_once_their_side_has_been_read(tmp_path: Path) -> No
         assert len(here.gosuslugi.written()) == 1
 
 
-async def test_what_another_pair_has_just_made_is_not_ours(tmp_path: Path) -> None:
-    """Its answer may not be committed yet. What a lost state has made is nobody's, and is taken.
+async def test_record_created_by_another_pair_is_not_adopted(tmp_path: Path) -> None:
+    """The response to the other pair's create may not be committed yet.
 
-    What we made for this one and another has by now, as after a correction, is the other's.
+    A record created from a lost database has no owner and is adopted. A record that was created for
+    this pair but now belongs to another, for example after a correction, stays with the other pair.
     """
     async with town(tmp_path) as here:
         policies(here, 2)
         await here.engine.poll_once()
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
-        one, other = (
+        first, other = (
             await here.database.write(partial(claim, context=here.context, side=Side.GOSUSLUGI, limit=2))
         ).requests
 
-        def made_by(pair: int) -> Observation:
+        def created_by(pair: int) -> Observation:
             mark = here.context.cipher.mark(pair, 0)
             return Observation(
-                side=Side.GOSUSLUGI, kind="policy", ref="new", version=1, doc=one.doc, origin=mark
+                side=Side.GOSUSLUGI, kind="policy", ref="new", version=1, doc=first.doc, origin=mark
             )
 
-        assert await deliverer._classify_match(one, made_by(one.pair)) == "ours"
-        assert await deliverer._classify_match(one, made_by(other.pair)) == "twin"
-        assert await deliverer._classify_match(one, made_by(10**9)) == "ours"
+        assert await deliverer._classify_match(first, created_by(first.pair)) == "ours"
+        assert await deliverer._classify_match(first, created_by(other.pair)) == "twin"
+        assert await deliverer._classify_match(first, created_by(10**9)) == "ours"
         bound = ("policy", "gosuslugi", "new", other.pair, None)
         await here.database.write(lambda tx: record_refs.save(tx, [bound]))
-        assert await deliverer._classify_match(one, made_by(one.pair)) == "twin"
+        assert await deliverer._classify_match(first, created_by(first.pair)) == "twin"
 
 
-async def test_a_wide_search_adopts_no_stranger(tmp_path: Path) -> None:
-    """Some systems search by a part of the key only, such as visits by their hour:
-    the others there are not ours.
-    """
+async def test_broad_search_does_not_adopt_unrelated_record(tmp_path: Path) -> None:
+    """Some systems search by part of the key only, such as a visit's time, and return other records too."""
     async with town(tmp_path) as here:
         policies(here, 1)
         await here.engine.poll_once()
-        stranger = {**POLICY, "policy_number": "7756410834123499", "snils": None}
-        here.gosuslugi.put("policy", here.context.mappings["policy"].write(Side.GOSUSLUGI, stranger, None))
-        plain = here.gosuslugi.find
+        unrelated = {**POLICY, "policy_number": "7756410834123499", "snils": None}
+        here.gosuslugi.put("policy", here.context.mappings["policy"].write(Side.GOSUSLUGI, unrelated, None))
+        original = here.gosuslugi.find
 
         async def find(kind: str, *, origin: str | None = None, natural: Any = None) -> list[Observation]:
-            return await plain(kind, origin=origin, natural=None if natural is None else {})
+            return await original(kind, origin=origin, natural=None if natural is None else {})
 
-        here.gosuslugi.find = find  # type: ignore[method-assign]  # the same call, asked for less
+        here.gosuslugi.find = find  # type: ignore[method-assign]  # ignores the natural key
         assert await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
-        assert len(shown(here)) == 2
+        assert len(remote_policies(here)) == 2
 
 
-def shown(here: Town) -> list[dict[str, Any]]:
+def remote_policies(here: Town) -> list[dict[str, Any]]:
     return [here.gosuslugi.doc("policy", ref) for ref in here.gosuslugi.refs("policy")]

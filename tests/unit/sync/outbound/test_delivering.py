@@ -1,4 +1,4 @@
-"""What the loop of a side decides by itself: whose record a look has found, when to claim, when to go on."""
+"""Decisions of the delivery loop: who owns a found record, when to claim and when to continue."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ CANCELLED = {"status": "cancelled"}
 
 
 class Bell:
-    """Remembers who was called."""
+    """A wake-up signal that records the notified topics."""
 
     def __init__(self) -> None:
         self.rung: list[str] = []
@@ -45,7 +45,7 @@ class Bell:
 
 
 class State:
-    """Answers with what a test has prepared, and counts the transactions."""
+    """A database stub that returns prepared results and records each transaction."""
 
     def __init__(self) -> None:
         self.found: Any = None
@@ -62,7 +62,7 @@ class State:
 
 
 class Feed:
-    """A broker that has told of something, or not."""
+    """A broker feed stub that reports whether more messages are available."""
 
     def __init__(self, *, more: bool = False) -> None:
         self.more = more
@@ -77,11 +77,13 @@ class Feed:
         await stop.wait()
 
 
-def loop(feed: Any = None, told: Callable[[list[Outcome]], None] = lambda _: None, **context: Any) -> Any:
+def make_deliverer(
+    feed: Any = None, told: Callable[[list[Outcome]], None] = lambda _: None, **context: Any
+) -> Any:
     clock = SimpleNamespace(now=lambda: 0.0)
-    given = {"clock": clock, "mappings": mappings(), "in_maintenance": lambda _: False} | context
+    attributes = {"clock": clock, "mappings": mappings(), "in_maintenance": lambda _: False} | context
     return Deliverer(
-        SimpleNamespace(**given),  # type: ignore[arg-type]  # what the loop asks of it
+        SimpleNamespace(**attributes),  # type: ignore[arg-type]  # partial stub
         State(),  # type: ignore[arg-type]
         Scripted(),  # type: ignore[arg-type]
         Bell(),  # type: ignore[arg-type]
@@ -91,11 +93,11 @@ def loop(feed: Any = None, told: Callable[[list[Outcome]], None] = lambda _: Non
     )
 
 
-def flight(pair: int = 1, **more: Any) -> Request:
+def put_request(pair: int = 1, **more: Any) -> Request:
     return request("put", pair=pair, lease_until=1e12, **more)
 
 
-# ---------------------------------------------------------------- whose record it is
+# ---------------------------------------------------------------- record ownership
 def visit(**changes: Any) -> dict[str, Any]:
     mapping = mappings()["visit"]
     fields = {rule.name: rule.example for rule in mapping.rule.fields} | changes
@@ -117,13 +119,13 @@ def visit(**changes: Any) -> dict[str, Any]:
         (visit(**BOOKED), visit(**CANCELLED), None, "stranger"),
     ],
 )
-async def test_a_record_is_ours_if_it_is_free_and_lives_as_ours(
+async def test_record_is_adopted_if_unbound_and_equally_active(
     ours: Any, theirs: Any, bound: int | None, whose: str
 ) -> None:
-    made = loop()
-    made.database.found = bound
+    deliverer = make_deliverer()
+    deliverer.database.found = bound
     found = Observation(side=Side.EMIAS, kind="visit", ref="x", version=1, doc=theirs)
-    assert await made._classify_match(flight(kind="visit", doc=ours, origin="mark"), found) == whose
+    assert await deliverer._classify_match(put_request(kind="visit", doc=ours, origin="mark"), found) == whose
 
 
 @pytest.mark.parametrize(
@@ -131,130 +133,136 @@ async def test_a_record_is_ours_if_it_is_free_and_lives_as_ours(
     [("mark", "mark", None, "ours"), ("mark", "mark", 2, "stranger"), ("mark", "other", None, "stranger"),
      (None, None, None, "stranger")],
 )  # fmt: skip
-async def test_our_mark_is_enough_where_the_key_has_changed(
+async def test_origin_id_matches_record_with_changed_key(
     origin: str | None, mark: str | None, bound: int | None, whose: str
 ) -> None:
-    made = loop()
-    made.database.found = bound
+    deliverer = make_deliverer()
+    deliverer.database.found = bound
     doc = visit(starts_at="2026-12-03T09:00:00+03:00")
     found = Observation(side=Side.EMIAS, kind="visit", ref="x", version=1, doc=doc, origin=origin)
-    assert await made._classify_match(flight(kind="visit", doc=visit(), origin=mark), found) == whose
+    assert (
+        await deliverer._classify_match(put_request(kind="visit", doc=visit(), origin=mark), found) == whose
+    )
 
 
 # ---------------------------------------------------------------- when to claim
-def test_nothing_is_claimed_without_room() -> None:
-    made = loop(Feed())
-    assert (made._claim_filter(0), made._capacity()) == (None, PREFETCH_PER_SLOT * 5)
-    assert loop(in_maintenance=lambda _: True)._capacity() == 0
+def test_nothing_is_claimed_without_capacity() -> None:
+    deliverer = make_deliverer(Feed())
+    assert (deliverer._claim_filter(0), deliverer._capacity()) == (None, PREFETCH_PER_SLOT * 5)
+    assert make_deliverer(in_maintenance=lambda _: True)._capacity() == 0
 
 
-def test_a_broker_chooses_only_while_it_is_read() -> None:
+def test_broker_filters_claims_only_while_feed_runs() -> None:
     wanted = ClaimFilter()
     feed = SimpleNamespace(wanted=lambda _: None)
-    made = loop(feed)
-    assert made._claim_filter(5) == wanted
-    made._feed_running = True
-    assert made._claim_filter(5) is None
-    made._feed = None
-    assert made._claim_filter(5) == wanted
+    deliverer = make_deliverer(feed)
+    assert deliverer._claim_filter(5) == wanted
+    deliverer._feed_running = True
+    assert deliverer._claim_filter(5) is None
+    deliverer._feed = None
+    assert deliverer._claim_filter(5) == wanted
 
 
-async def test_answers_and_claims_share_a_transaction() -> None:
-    settled: list[list[Outcome]] = []
-    made = loop(told=settled.append)
-    assert (await made._commit(0), made.database.writes) == (EMPTY_CLAIM, [])
-    landed = Outcome(flight=flight(), what=SendResult.OK)
-    made._results = [landed]
-    made.database.owed = {Side.EMIAS}
-    await made._commit(0)
-    assert (settled, made.bell.rung, made.database.writes[0]["claim_filter"]) == ([[landed]], [], None)
-    made.database.owed = {Side.GOSUSLUGI}
-    await made._commit(5)
-    assert (settled, made.bell.rung) == ([[landed]], ["deliver.gosuslugi"])
+async def test_results_and_claims_share_a_transaction() -> None:
+    reported: list[list[Outcome]] = []
+    deliverer = make_deliverer(told=reported.append)
+    assert (await deliverer._commit(0), deliverer.database.writes) == (EMPTY_CLAIM, [])
+    landed = Outcome(flight=put_request(), what=SendResult.OK)
+    deliverer._results = [landed]
+    deliverer.database.owed = {Side.EMIAS}
+    await deliverer._commit(0)
+    assert (reported, deliverer.bell.rung, deliverer.database.writes[0]["claim_filter"]) == (
+        [[landed]],
+        [],
+        None,
+    )
+    deliverer.database.owed = {Side.GOSUSLUGI}
+    await deliverer._commit(5)
+    assert (reported, deliverer.bell.rung) == ([[landed]], ["deliver.gosuslugi"])
 
 
 @pytest.mark.parametrize(("more", "room", "goes_on"), [(True, 5, True), (False, 5, False), (True, 0, False)])
-async def test_a_broker_that_has_more_is_asked_again(more: bool, room: int, goes_on: bool) -> None:
-    made = loop(Feed(more=more))
-    made._results = [Outcome(flight=flight(), what=SendResult.OK)]
-    assert (await made._commit(room)).more is goes_on
+async def test_broker_with_more_messages_is_polled_again(more: bool, room: int, goes_on: bool) -> None:
+    deliverer = make_deliverer(Feed(more=more))
+    deliverer._results = [Outcome(flight=put_request(), what=SendResult.OK)]
+    assert (await deliverer._commit(room)).more is goes_on
 
 
-# ---------------------------------------------------------------- when to go on
-async def test_a_round_goes_on_while_there_is_something_to_do() -> None:
-    made = loop()
-    assert not await made._commit_and_dispatch()
-    made.database.claims = [Claimed([], more=True)]
-    assert await made._commit_and_dispatch()
+# ---------------------------------------------------------------- when to continue
+async def test_iteration_continues_while_work_remains() -> None:
+    deliverer = make_deliverer()
+    assert not await deliverer._commit_and_dispatch()
+    deliverer.database.claims = [Claimed([], more=True)]
+    assert await deliverer._commit_and_dispatch()
 
 
-async def test_what_lands_during_a_commit_is_settled_at_once() -> None:
-    made = loop()
-    write = made.database.write
+async def test_response_during_commit_is_processed_immediately() -> None:
+    deliverer = make_deliverer()
+    write = deliverer.database.write
 
     async def landing(work: Any) -> Any:
-        made._results.append(Outcome(flight=flight(), what=SendResult.OK))
+        deliverer._results.append(Outcome(flight=put_request(), what=SendResult.OK))
         return await write(work)
 
-    made.database.write = landing
-    assert await made._commit_and_dispatch()
+    deliverer.database.write = landing
+    assert await deliverer._commit_and_dispatch()
 
 
 @pytest.mark.parametrize(("landed", "flying", "together"), [(1, 2, True), (2, 2, False), (1, 0, False)])
-async def test_a_few_answers_wait_for_the_many_on_the_wire(landed: int, flying: int, together: bool) -> None:
-    """They share a commit. As soon as there are many it begins, and the others travel on."""
-    made = loop()
-    made._last_commit_seconds = 60.0
-    made._results = [Outcome(flight=flight(), what=SendResult.OK) for _ in range(landed)]
-    made._in_flight = {asyncio.create_task(asyncio.sleep(0)) for _ in range(flying)}
-    await made._commit_and_dispatch()
-    assert all(task.done() for task in made._in_flight) is (together or not flying)
+async def test_few_results_wait_for_many_requests_in_flight(landed: int, flying: int, together: bool) -> None:
+    """Results share a commit. It starts once there are enough, while other requests stay in flight."""
+    deliverer = make_deliverer()
+    deliverer._last_commit_seconds = 60.0
+    deliverer._results = [Outcome(flight=put_request(), what=SendResult.OK) for _ in range(landed)]
+    deliverer._in_flight = {asyncio.create_task(asyncio.sleep(0)) for _ in range(flying)}
+    await deliverer._commit_and_dispatch()
+    assert all(task.done() for task in deliverer._in_flight) is (together or not flying)
     await asyncio.sleep(0)
 
 
-async def test_room_that_came_during_a_commit_is_used_at_once() -> None:
-    made = loop()
-    rooms = iter((0, 5))
-    made._capacity = lambda: next(rooms)
-    assert await made._commit_and_dispatch()
-    rooms = iter((0, 0))
-    assert not await made._commit_and_dispatch()
+async def test_capacity_freed_during_commit_is_used_immediately() -> None:
+    deliverer = make_deliverer()
+    capacities = iter((0, 5))
+    deliverer._capacity = lambda: next(capacities)
+    assert await deliverer._commit_and_dispatch()
+    capacities = iter((0, 0))
+    assert not await deliverer._commit_and_dispatch()
 
 
-async def test_a_mistake_in_a_request_ends_the_loop() -> None:
-    """A cancelled one is none."""
-    made = loop()
+async def test_unexpected_error_in_request_stops_loop() -> None:
+    """Cancellation is not an error."""
+    deliverer = make_deliverer()
 
-    async def wrong() -> None:
+    async def fail() -> None:
         raise ValueError("a mistake")
 
-    task = asyncio.create_task(wrong())
+    task = asyncio.create_task(fail())
     await asyncio.wait((task,))
-    made._on_request_done(task)
+    deliverer._on_request_done(task)
     right = asyncio.create_task(asyncio.sleep(0))
     await asyncio.wait((right,))
-    made._on_request_done(right)
+    deliverer._on_request_done(right)
     with pytest.raises(ValueError, match="a mistake"):
-        await made._commit_and_dispatch()
-    made = loop()
+        await deliverer._commit_and_dispatch()
+    deliverer = make_deliverer()
     task = asyncio.create_task(asyncio.sleep(60))
     task.cancel()
     await asyncio.wait((task,))
-    made._on_request_done(task)
-    assert not await made._commit_and_dispatch()
-    assert made.bell.rung == ["landed.emias"]
+    deliverer._on_request_done(task)
+    assert not await deliverer._commit_and_dispatch()
+    assert deliverer.bell.rung == ["landed.emias"]
 
 
 @pytest.mark.parametrize(("wake", "quiet"), [(None, True), (61.0, False)])
-async def test_a_single_pass_ends_once_nothing_is_due_soon(wake: float | None, quiet: bool) -> None:
-    made = loop()
-    made.database.found = wake
+async def test_single_run_ends_if_nothing_is_due_soon(wake: float | None, quiet: bool) -> None:
+    deliverer = make_deliverer()
+    deliverer.database.found = wake
     async with asyncio.timeout(10):
-        assert await made.run_until_idle(60.0) is quiet
+        assert await deliverer.run_until_idle(60.0) is quiet
 
 
-async def test_a_single_pass_waits_for_what_is_due_soon() -> None:
-    made, turns = loop(), iter((True, False, False))
+async def test_single_run_waits_for_delivery_due_soon() -> None:
+    deliverer, turns = make_deliverer(), iter((True, False, False))
     wakes = iter((0.01, None))
 
     async def turn() -> bool:
@@ -263,36 +271,36 @@ async def test_a_single_pass_waits_for_what_is_due_soon() -> None:
     async def read(_: Any) -> float | None:
         return next(wakes)
 
-    made._run_once, made.database.read = turn, read
+    deliverer._run_once, deliverer.database.read = turn, read
     async with asyncio.timeout(10):
-        assert await made.run_until_idle(60.0)
+        assert await deliverer.run_until_idle(60.0)
     assert next(turns, None) is None
 
 
-async def test_a_turn_waits_for_requests_on_the_wire() -> None:
-    made = loop()
-    assert not await made._run_once()
-    answer = asyncio.Event()
-    task = asyncio.create_task(answer.wait())
-    made._in_flight.add(task)
-    answer.set()
-    assert await made._run_once()
-    made._in_flight.clear()
-    made.database.claims = [Claimed([], more=True)]
-    assert await made._run_once()
+async def test_iteration_waits_for_requests_in_flight() -> None:
+    deliverer = make_deliverer()
+    assert not await deliverer._run_once()
+    response = asyncio.Event()
+    task = asyncio.create_task(response.wait())
+    deliverer._in_flight.add(task)
+    response.set()
+    assert await deliverer._run_once()
+    deliverer._in_flight.clear()
+    deliverer.database.claims = [Claimed([], more=True)]
+    assert await deliverer._run_once()
 
 
-async def test_the_loop_ends_with_a_broker_that_has_failed() -> None:
+async def test_broker_failure_stops_loop() -> None:
     class Broken(Feed):
         async def run(self, _: asyncio.Event) -> None:
             raise ValueError("a mistake")
 
     with pytest.raises(ValueError, match="a mistake"):
         async with asyncio.timeout(10):
-            await loop(Broken()).run(asyncio.Event())
+            await make_deliverer(Broken()).run(asyncio.Event())
 
 
-async def test_the_loop_ends_after_its_broker() -> None:
+async def test_loop_waits_for_broker_to_stop() -> None:
     class Slow(Feed):
         ended = False
 
@@ -303,7 +311,7 @@ async def test_the_loop_ends_after_its_broker() -> None:
             self.ended = True
 
     feed, stop = Slow(), asyncio.Event()
-    running = asyncio.create_task(loop(feed).run(stop))
+    running = asyncio.create_task(make_deliverer(feed).run(stop))
     await asyncio.sleep(0)
     stop.set()
     async with asyncio.timeout(10):
@@ -312,26 +320,26 @@ async def test_the_loop_ends_after_its_broker() -> None:
 
 
 @pytest.mark.parametrize("feed", [None, Feed()])
-async def test_the_loop_ends_when_it_is_told_to(feed: Feed | None) -> None:
-    """And waits between rounds, unless there is more to do at once."""
-    made, stop = loop(feed), asyncio.Event()
-    looks = iter((True, True, False))
+async def test_loop_stops_on_request(feed: Feed | None) -> None:
+    """The loop waits between iterations unless more work is available immediately."""
+    deliverer, stop = make_deliverer(feed), asyncio.Event()
+    results = iter((True, True, False))
 
-    async def look() -> bool:
-        more = next(looks)
+    async def iterate() -> bool:
+        more = next(results)
         if not more:
             stop.set()
         return more
 
-    made._commit_and_dispatch = look
+    deliverer._commit_and_dispatch = iterate
     async with asyncio.timeout(10):
-        await made.run(stop)
-    assert (made.bell.waited, made._feed_running) == (1, False)
+        await deliverer.run(stop)
+    assert (deliverer.bell.waited, deliverer._feed_running) == (1, False)
 
 
-async def test_an_end_gives_back_what_has_not_left() -> None:
-    made = loop()
-    made._slots.enqueue([flight(7)])
-    await made.drain()
-    (entry,) = made.database.writes
-    assert [(one.flight.pair, one.what) for one in entry["results"]] == [(7, SendResult.WAIT)]
+async def test_shutdown_releases_unsent_requests() -> None:
+    deliverer = make_deliverer()
+    deliverer._slots.enqueue([put_request(7)])
+    await deliverer.drain()
+    (entry,) = deliverer.database.writes
+    assert [(result.flight.pair, result.what) for result in entry["results"]] == [(7, SendResult.WAIT)]

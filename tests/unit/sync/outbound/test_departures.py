@@ -1,6 +1,4 @@
-"""From claim to landing: a place never waits for a commit,
-and a kind that hangs keeps nobody else waiting.
-"""
+"""Send slots: a slot never waits for a commit, and a hanging kind does not block others."""
 
 from __future__ import annotations
 
@@ -19,7 +17,7 @@ from support.memory.app import HandClock, town
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
 
 
-def flight(pair: int, kind: str = "policy", patient: bytes | None = None) -> Request:
+def put_request(pair: int, kind: str = "policy", patient: bytes | None = None) -> Request:
     return Request(
         pair=pair, side=Side.EMIAS, kind=kind, token=pair * 10, lease_until=60.0, op="put", ref=str(pair),
         doc={},
@@ -29,55 +27,58 @@ def flight(pair: int, kind: str = "policy", patient: bytes | None = None) -> Req
     )  # fmt: skip
 
 
-def quick(number: int) -> SendSlots:
-    """One whose policies were all answered at once so far."""
-    made = SendSlots(number)
-    for turn in range(2 * number):
-        made.enqueue([flight(turn)])
-        for one in list(made.leaving(turn * 0.01)):
-            made.landed(one, turn * 0.01)
-    return made
+def fast_slots(number: int) -> SendSlots:
+    """Return slots whose policy requests have all had immediate responses."""
+    slots = SendSlots(number)
+    for step in range(2 * number):
+        slots.enqueue([put_request(step)])
+        for sent_request in list(slots.leaving(step * 0.01)):
+            slots.landed(sent_request, step * 0.01)
+    return slots
 
 
-def test_whoever_lies_ready_takes_the_next_place() -> None:
-    made, now = quick(10), 0.2
-    made.enqueue(flight(pair) for pair in range(12))
-    left = list(made.leaving(now))
-    assert [one.pair for one in left] == list(range(8))  # never the last fifth
-    assert list(made.leaving(now)) == []
-    made.landed(left[3], now)
-    assert [one.pair for one in made.leaving(now)] == [8]
-    assert (len(made), made.tokens()[11]) == (11, 110)
+def test_queued_request_takes_next_free_slot() -> None:
+    slots, now = fast_slots(10), 0.2
+    slots.enqueue(put_request(pair) for pair in range(12))
+    left = list(slots.leaving(now))
+    assert [sent_request.pair for sent_request in left] == list(range(8))  # a fifth stays reserved
+    assert list(slots.leaving(now)) == []
+    slots.landed(left[3], now)
+    assert [sent_request.pair for sent_request in slots.leaving(now)] == [8]
+    assert (len(slots), slots.tokens()[11]) == (11, 110)
 
 
-def test_another_kind_leaves_past_those_that_lie_ready() -> None:
-    made = quick(10)
-    made.enqueue([*(flight(pair) for pair in range(12)), flight(99, "visit")])
-    assert 99 in [one.pair for one in made.leaving(0.2)]
+def test_other_kind_overtakes_queued_requests() -> None:
+    slots = fast_slots(10)
+    slots.enqueue([*(put_request(pair) for pair in range(12)), put_request(99, "visit")])
+    assert 99 in [sent_request.pair for sent_request in slots.leaving(0.2)]
 
 
-def test_room_is_for_a_whole_load_or_none() -> None:
-    made = SendSlots(10)
-    assert made.room() == PREFETCH_PER_SLOT * 10
-    made.enqueue(flight(pair) for pair in range(PREFETCH_PER_SLOT * 10 - 10))
-    assert made.room() == 10
-    made.enqueue([flight(PREFETCH_PER_SLOT * 10)])
-    assert made.room() == 0
+def test_capacity_is_a_full_batch_or_zero() -> None:
+    slots = SendSlots(10)
+    assert slots.room() == PREFETCH_PER_SLOT * 10
+    slots.enqueue(put_request(pair) for pair in range(PREFETCH_PER_SLOT * 10 - 10))
+    assert slots.room() == 10
+    slots.enqueue([put_request(PREFETCH_PER_SLOT * 10)])
+    assert slots.room() == 0
 
 
-def test_what_lies_ready_goes_back_once_answers_come_late() -> None:
-    made = quick(10)
-    made.enqueue(flight(pair, patient=b"patient") for pair in range(12))
-    assert len(list(made.leaving(0.2))) == 8
-    assert made.release_queued(0.3) == []
-    assert [one.pair for one in made.release_queued(0.3 + SLOW_RESPONSE_SECONDS)] == [8, 9, 10, 11]
-    assert (len(made), made.wire().turn(b"patient", 0)) == (8, False)
+def test_queued_requests_are_released_when_responses_slow_down() -> None:
+    slots = fast_slots(10)
+    slots.enqueue(put_request(pair, patient=b"patient") for pair in range(12))
+    assert len(list(slots.leaving(0.2))) == 8
+    assert slots.release_queued(0.3) == []
+    assert [sent_request.pair for sent_request in slots.release_queued(0.3 + SLOW_RESPONSE_SECONDS)] == [
+        8,
+        9,
+        10,
+        11,
+    ]
+    assert (len(slots), slots.wire().turn(b"patient", 0)) == (8, False)
 
 
-async def test_what_never_left_starts_clean_the_next_time(tmp_path: Path) -> None:
-    """Told to stop while one kind fills the wire:
-    what lay ready is due as before, and no look for it is needed.
-    """
+async def test_unsent_request_needs_no_read_back_after_restart(tmp_path: Path) -> None:
+    """Stop while one kind fills the slots. Queued requests become due again and need no read-back."""
     async with town(tmp_path, in_flight=5) as here:
         mapping = here.context.mappings["policy"]
         people = [
@@ -85,21 +86,21 @@ async def test_what_never_left_starts_clean_the_next_time(tmp_path: Path) -> Non
         ]
         refs = [here.emias.put("policy", mapping.write(Side.EMIAS, fields, None)) for fields in people]
         await here.settles()
-        deliverer, stop, answer = here.engine.deliverers[Side.GOSUSLUGI], asyncio.Event(), asyncio.Event()
-        plain, read, calls, looks = here.gosuslugi.write, here.gosuslugi.read, 0, 0
+        deliverer, stop, respond = here.engine.deliverers[Side.GOSUSLUGI], asyncio.Event(), asyncio.Event()
+        original, read, calls, looks = here.gosuslugi.write, here.gosuslugi.read, 0, 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls
             calls += 1
-            await answer.wait()
-            return await plain(wanted)
+            await respond.wait()
+            return await original(wanted)
 
         async def look(kind: str, ref: str) -> Any:
             nonlocal looks
             looks += 1
             return await read(kind, ref)
 
-        here.gosuslugi.write, here.gosuslugi.read = write, look  # type: ignore[method-assign]  # the same calls, held
+        here.gosuslugi.write, here.gosuslugi.read = write, look  # type: ignore[method-assign]  # wrappers
         for ref in refs:
             here.emias.edit("policy", ref, phone="+79160000001")
         await here.engine.pollers[Side.EMIAS].poll_once("policy")
@@ -111,15 +112,15 @@ async def test_what_never_left_starts_clean_the_next_time(tmp_path: Path) -> Non
         here.engine.bell.ring(deliverer.topic)  # as the engine does
         await asyncio.sleep(0.01)
         sent = calls
-        answer.set()
+        respond.set()
         await running
         assert calls == sent < 10
         await here.settles()
         assert calls == 30
-        assert looks < 5, "a look now and then at the system's present form, none for each record"
+        assert looks < 5, "only occasional schema checks, not a read for each record"
 
 
-async def test_one_late_answer_leaves_its_kind_a_fifth_of_the_places(tmp_path: Path) -> None:
+async def test_one_slow_response_leaves_its_kind_a_fifth_of_slots(tmp_path: Path) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock, in_flight=10) as here:
         mapping = here.context.mappings["policy"]
@@ -128,16 +129,16 @@ async def test_one_late_answer_leaves_its_kind_a_fifth_of_the_places(tmp_path: P
         ]
         refs = [here.emias.put("policy", mapping.write(Side.EMIAS, fields, None)) for fields in people]
         await here.settles()
-        plain, answer, calls = here.gosuslugi.write, asyncio.Event(), 0
+        original, respond, calls = here.gosuslugi.write, asyncio.Event(), 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls
             calls += 1
             if calls == 1:
-                await answer.wait()
-            return await plain(wanted)
+                await respond.wait()
+            return await original(wanted)
 
-        here.gosuslugi.write = write  # type: ignore[method-assign]  # the same call, the first one held
+        here.gosuslugi.write = write  # type: ignore[method-assign]  # blocks the first call
         deliverer = here.engine.deliverers[Side.GOSUSLUGI]
         for ref in refs:
             here.emias.edit("policy", ref, phone="+79160000001")
@@ -146,5 +147,5 @@ async def test_one_late_answer_leaves_its_kind_a_fifth_of_the_places(tmp_path: P
             await asyncio.sleep(0)
             clock.at += 2 * SLOW_RESPONSE_SECONDS
         assert calls == 2
-        answer.set()
+        respond.set()
         assert await deliverer.run_until_idle(1.0)

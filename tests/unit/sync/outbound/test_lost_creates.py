@@ -1,6 +1,6 @@
-"""A create whose answer is lost makes one record, whatever the system thinks of repeated creates.
+"""A create with a lost response produces one record, whether or not the system is idempotent.
 
-A single pass waits until that is decided.
+A single run waits until the outcome is known.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ ORGANIZATION = {rule.name: rule.example for rule in load_mappings()["organizatio
 
 
 @pytest.mark.parametrize("recognises", [True, False], ids=["idempotent", "not idempotent"])
-async def test_lost_answer_and_a_kill_make_one_record(tmp_path: Path, recognises: bool) -> None:
+async def test_lost_response_and_crash_produce_one_record(tmp_path: Path, recognises: bool) -> None:
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         fields = {**ORGANIZATION, "parent_oid": None}
@@ -34,17 +34,17 @@ async def test_lost_answer_and_a_kill_make_one_record(tmp_path: Path, recognises
     if not recognises:
         systems[Side.GOSUSLUGI]._answers.clear()
     clock.at += 3600
-    async with town(tmp_path, clock=clock, systems=systems) as again:
-        await again.engine.poll_once()
-        await again.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
-        assert await again.states("organization") == {"level": 1}
-        assert len(again.gosuslugi.written("organization")) == 1
+    async with town(tmp_path, clock=clock, systems=systems) as restarted:
+        await restarted.engine.poll_once()
+        await restarted.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+        assert await restarted.states("organization") == {"level": 1}
+        assert len(restarted.gosuslugi.written("organization")) == 1
 
 
-# ---------------------------------------------------------------- how long a single pass waits
+# ---------------------------------------------------------------- how long a single run waits
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> HandClock:
-    """Moves as far as anybody sleeps, at once."""
+    """Return a clock that advances immediately by the duration of each sleep."""
     clock, pause = HandClock(), asyncio.sleep
 
     async def move(seconds: float) -> None:
@@ -57,16 +57,14 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> HandClock:
 
 def put_organizations(here: Town, number: int) -> list[str]:
     refs = []
-    for one in range(number):
-        fields = {**ORGANIZATION, "parent_oid": None, "oid": f"{ORGANIZATION['oid']}.{one}"}
+    for index in range(number):
+        fields = {**ORGANIZATION, "parent_oid": None, "oid": f"{ORGANIZATION['oid']}.{index}"}
         document = here.context.mappings["organization"].write(Side.EMIAS, fields, None)
         refs.append(here.emias.put("organization", document))
     return refs
 
 
-async def test_a_single_pass_waits_until_the_request_of_a_killed_process_is_decided(
-    tmp_path: Path, clock: HandClock
-) -> None:
+async def test_single_run_resolves_request_of_killed_process(tmp_path: Path, clock: HandClock) -> None:
     async with town(tmp_path, clock=clock, lease=65.0) as killed:
         [ref] = put_organizations(killed, 1)
         await killed.settles()
@@ -81,9 +79,7 @@ async def test_a_single_pass_waits_until_the_request_of_a_killed_process_is_deci
         assert await here.states("organization") == {"level": 1}
 
 
-async def test_a_failed_request_is_repeated_however_long_the_others_took(
-    tmp_path: Path, clock: HandClock
-) -> None:
+async def test_failed_request_is_retried_however_long_others_took(tmp_path: Path, clock: HandClock) -> None:
     def take_long() -> None:
         clock.at += 4
         writes.append(clock.at)
@@ -99,10 +95,8 @@ async def test_a_failed_request_is_repeated_however_long_the_others_took(
         assert await here.states("organization") == {"level": 20}
 
 
-async def test_a_single_pass_does_not_wait_for_what_another_process_sends(
-    tmp_path: Path, clock: HandClock
-) -> None:
-    """Where several share a state, somebody has something in flight at nearly any time."""
+async def test_single_run_does_not_wait_for_other_process(tmp_path: Path, clock: HandClock) -> None:
+    """With a shared database, some process nearly always has a request in flight."""
     async with town(tmp_path, clock=clock, lease=65.0) as here:
         put_organizations(here, 1)
         await here.engine.poll_once()

@@ -1,4 +1,4 @@
-"""A record that we made for a pair is that pair's, whatever has been taken for it meanwhile."""
+"""A record that medmost created for a pair belongs to it, even if another record was adopted meanwhile."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ G, E = Side.GOSUSLUGI, Side.EMIAS
 STATUS = {G: "Статус записи", E: "status"}
 CANCELLED = {G: "Отменена", E: "CANCELLED"}
 BOOKED = {G: "Записан", E: "BOOKED"}
-both = pytest.mark.parametrize("side", [G, E])
+both_sides = pytest.mark.parametrize("side", [G, E])
 
 
 def first_write(here: Town, side: Side, then: Callable[[Write, Any], Awaitable[Any]]) -> None:
-    """`then` happens between the effect of the next write to `side` and its answer, which it gives."""
+    """Call `then` after the next write to `side` takes effect, and return its result as the response."""
     system = here.systems[side]
     send = system.write
 
@@ -35,20 +35,20 @@ def first_write(here: Town, side: Side, then: Callable[[Write, Any], Awaitable[A
     system.write = write  # type: ignore[method-assign]
 
 
-async def quiet_down(here: Town, clock: HandClock) -> None:
+async def run_until_stable(here: Town, clock: HandClock) -> None:
     for _ in range(4):
         await here.engine.poll_once()
         for side in (E, G):
             await pass_minutes(here, clock, side, 2)
 
 
-def shown(here: Town, side: Side) -> list[str]:
+def statuses(here: Town, side: Side) -> list[str]:
     system = here.systems[side]
     return sorted(system.doc("visit", ref)[STATUS[side]] for ref in system.refs("visit"))
 
 
-async def hear(here: Town, seen: Observation) -> None:
-    """A notice of the system comes in."""
+async def receive_webhook(here: Town, seen: Observation) -> None:
+    """Ingest an observation as if it came from a webhook."""
     await here.database.write(
         lambda tx: ingest_mapped(tx, here.context, [here.context.map_observation(seen)], act=WEBHOOK)
     )
@@ -57,43 +57,35 @@ async def hear(here: Town, seen: Observation) -> None:
 async def both_show_two_visits(here: Town) -> None:
     assert await here.states("visit") == {"level": 2}
     for side in (G, E):
-        assert shown(here, side) == sorted([BOOKED[side], CANCELLED[side]])
+        assert statuses(here, side) == sorted([BOOKED[side], CANCELLED[side]])
 
 
-@both
+@both_sides
 @pytest.mark.parametrize("answered", [True, False])
-async def test_hour_booked_again_before_our_create_is_answered(
-    tmp_path: Path, side: Side, answered: bool
-) -> None:
-    """Our copy was called off and its hour booked anew, and of the new visit we hear first:
-    two visits at both.
-    """
+async def test_slot_rebooked_before_create_response(tmp_path: Path, side: Side, answered: bool) -> None:
+    """The copy is canceled and its slot rebooked. The new visit arrives first, and both are synchronized."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         await anna_arrives(here)
         system = here.systems[side]
 
-        async def called_off(_: Write, answer: Any) -> Any:
+        async def cancel(_: Write, answer: Any) -> Any:
             system.edit("visit", answer.ref, **{STATUS[side]: CANCELLED[side]})
-            again = system.seen("visit", system.put("visit", visit(side, ANNA)))
-            await hear(here, again)
+            rebooked = system.seen("visit", system.put("visit", visit(side, ANNA)))
+            await receive_webhook(here, rebooked)
             if not answered:
                 raise lost(side, "no answer")
             return answer
 
-        first_write(here, side, called_off)
+        first_write(here, side, cancel)
         here.systems[side.other].put("visit", visit(side.other, ANNA))
-        await quiet_down(here, clock)
+        await run_until_stable(here, clock)
         await both_show_two_visits(here)
 
 
-@both
-async def test_hour_booked_by_the_other_system_before_our_cancelled_copy_is_known(
-    tmp_path: Path, side: Side
-) -> None:
-    """Booked here and called off at once;
-    the copy is made as cancelled, beside a visit of the system's own.
-    """
+@both_sides
+async def test_slot_booked_by_other_system_before_canceled_copy_is_known(tmp_path: Path, side: Side) -> None:
+    """A visit is booked and canceled immediately. Its canceled copy coexists with the system's own visit."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         await anna_arrives(here)
@@ -102,46 +94,40 @@ async def test_hour_booked_by_the_other_system_before_our_cancelled_copy_is_know
 
         async def booked(_: Write, answer: Any) -> Any:
             own = system.seen("visit", system.put("visit", visit(side, ANNA), at=before))
-            await hear(here, own)
+            await receive_webhook(here, own)
             return answer
 
         first_write(here, side, booked)
         other = here.systems[side.other]
         other.put("visit", visit(side.other, ANNA) | {STATUS[side.other]: CANCELLED[side.other]})
-        await quiet_down(here, clock)
+        await run_until_stable(here, clock)
         await both_show_two_visits(here)
 
 
-@both
-async def test_called_off_visit_that_was_taken_for_our_copy_waits_for_nothing(
-    tmp_path: Path, side: Side
-) -> None:
-    """The system's own visit of that hour is called off while we make ours:
-    it has given the hour up already.
-    """
+@both_sides
+async def test_canceled_visit_mistaken_for_copy_does_not_wait(tmp_path: Path, side: Side) -> None:
+    """The system's own visit is canceled during the create, so it has already released the slot."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         await anna_arrives(here)
         system = here.systems[side]
 
-        async def called_off(_: Write, answer: Any) -> Any:
+        async def cancel(_: Write, answer: Any) -> Any:
             own = system.seen(
                 "visit", system.put("visit", visit(side, ANNA) | {STATUS[side]: CANCELLED[side]})
             )
-            await hear(here, own)
+            await receive_webhook(here, own)
             return answer
 
-        first_write(here, side, called_off)
+        first_write(here, side, cancel)
         here.systems[side.other].put("visit", visit(side.other, ANNA))
-        await quiet_down(here, clock)
+        await run_until_stable(here, clock)
         await both_show_two_visits(here)
 
 
-@both
-async def test_record_made_twice_waits_for_a_person(tmp_path: Path, side: Side) -> None:
-    """A system that forgot the idempotency key and obeyed twice:
-    which of the two is to stay, the data do not tell.
-    """
+@both_sides
+async def test_record_created_twice_requires_review(tmp_path: Path, side: Side) -> None:
+    """The system ignored the idempotency key. The data does not determine which record to retain."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         await anna_arrives(here)
@@ -152,6 +138,6 @@ async def test_record_made_twice_waits_for_a_person(tmp_path: Path, side: Side) 
 
         first_write(here, side, twice)
         here.systems[side.other].put("visit", visit(side.other, ANNA))
-        await quiet_down(here, clock)
+        await run_until_stable(here, clock)
         assert await here.states("visit") == {"ambiguous": 1}
-        assert (len(shown(here, side)), len(shown(here, side.other))) == (2, 1)
+        assert (len(statuses(here, side)), len(statuses(here, side.other))) == (2, 1)

@@ -1,4 +1,4 @@
-"""One request to a system: which calls it makes, and what it says came of them."""
+"""One request to a system: the calls that it makes and the result that it reports."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from medmost.systems.http.limits import PURPOSE
 
 ERROR = ("MM-SYS-TEST", "проба", "a test")
 OURS, THEIRS = "our mark", "another mark"
-BEGAN, LEASE = 1_000.0, 60.0
-"""When each test begins, and the seconds for which its request may be sent."""
+STARTED, LEASE = 1_000.0, 60.0
+"""The start time of each test, and the lease duration in seconds."""
 
 
-def seen(ref: str = "r1", *, doc: Any = None, origin: str | None = None, version: int = 2) -> Observation:
+def observed(ref: str = "r1", *, doc: Any = None, origin: str | None = None, version: int = 2) -> Observation:
     return Observation(
         side=Side.EMIAS, kind="policy", ref=ref, version=version, doc=doc or {"a": 1}, origin=origin
     )
@@ -33,7 +33,7 @@ GONE = Observation(side=Side.EMIAS, kind="policy", ref="old", version=2, doc=Non
 
 
 class Scripted:
-    """A system whose answers are given beforehand: a value, an error, or a list of them in turn."""
+    """A system with scripted responses: a value, an error, or a list of them returned in order."""
 
     side = Side.EMIAS
 
@@ -41,7 +41,7 @@ class Scripted:
         self.answers = answers
         self.calls: list[str] = []
         self.purposes: set[str] = set()
-        self.now = BEGAN
+        self.now = STARTED
         self.each_takes = 0.0
 
     async def find(self, _kind: str, *, origin: str | None = None, natural: Any = None) -> Any:
@@ -51,7 +51,7 @@ class Scripted:
         return self._answer("read", "read", None)
 
     async def write(self, _write: Any) -> Any:
-        return self._answer("write", "write", seen())
+        return self._answer("write", "write", observed())
 
     async def delete(self, *_call: Any) -> Any:
         return self._answer("delete", "delete", GONE)
@@ -60,17 +60,17 @@ class Scripted:
         self.calls.append(call)
         self.purposes.add(PURPOSE.get())
         self.now += self.each_takes
-        answer = self.answers.get(name, usual)
-        if name in {"read", "write", "delete"} and isinstance(answer, list):
-            answer = answer.pop(0)
-        if isinstance(answer, MedmostError):
-            raise answer
-        return answer
+        response = self.answers.get(name, usual)
+        if name in {"read", "write", "delete"} and isinstance(response, list):
+            response = response.pop(0)
+        if isinstance(response, MedmostError):
+            raise response
+        return response
 
 
 def request(op: str, **more: Any) -> Request:
     usual: dict[str, Any] = {
-        "pair": 1, "side": Side.EMIAS, "kind": "policy", "token": 1, "lease_until": BEGAN + LEASE, "op": op,
+        "pair": 1, "side": Side.EMIAS, "kind": "policy", "token": 1, "lease_until": STARTED + LEASE, "op": op,
         "ref": None if op == "create" else "r1", "doc": {"a": 2}, "base": None, "expected": 2, "key": "k",
         "origin": OURS, "natural": {"number": 1} if op == "create" else None, "again": False,
         "only_look": False, "repeat": False, "ended": False, "correlation": "", "first_at": 0.0,
@@ -78,38 +78,41 @@ def request(op: str, **more: Any) -> Request:
     return Request(**usual | more)
 
 
-async def sent(system: Scripted, flight: Request, whose: MatchType = "ours", **more: Any) -> Outcome:
+async def send_request(system: Scripted, flight: Request, whose: MatchType = "ours", **more: Any) -> Outcome:
     async def related(_flight: Request, found: Observation) -> MatchType:
         return "stranger" if found.origin == THEIRS else whose
 
-    return await send(flight, system, related, lambda: system.now, **more)  # type: ignore[arg-type]  # no lists
+    return await send(flight, system, related, lambda: system.now, **more)  # type: ignore[arg-type]  # partial stub
 
 
 @pytest.mark.parametrize(
     ("repeat", "purpose", "expected"),
     [(False, None, "sync"), (True, None, "retry"), (True, "interactive", "interactive")],
 )
-async def test_calls_count_for_what_they_are_made_for(repeat: bool, purpose: Any, expected: str) -> None:
+async def test_calls_are_attributed_to_their_purpose(repeat: bool, purpose: Any, expected: str) -> None:
     system = Scripted()
-    await sent(system, request("put", repeat=repeat), purpose=purpose)
+    await send_request(system, request("put", repeat=repeat), purpose=purpose)
     assert system.purposes == {expected}
 
 
 @pytest.mark.parametrize("op", ["create", "put", "delete"])
-async def test_nothing_leaves_after_its_lease(op: str) -> None:
+async def test_nothing_is_sent_after_lease_expires(op: str) -> None:
     system = Scripted()
-    system.now = BEGAN + LEASE
-    assert ((await sent(system, request(op))).what, system.calls) == (SendResult.LATE, [])
+    system.now = STARTED + LEASE
+    assert ((await send_request(system, request(op))).what, system.calls) == (SendResult.LATE, [])
 
 
-async def test_a_look_that_outlasts_the_lease_is_followed_by_no_write() -> None:
-    """Another process may have taken over meanwhile."""
-    system = Scripted(read=seen(doc={"a": 1}))
+async def test_read_that_outlasts_lease_is_not_followed_by_write() -> None:
+    """Another process may have claimed the delivery in the meantime."""
+    system = Scripted(read=observed(doc={"a": 1}))
     system.each_takes = LEASE
-    assert ((await sent(system, request("create"))).what, system.calls) == (SendResult.LATE, ["find by key"])
-    system.now, system.calls = BEGAN, []
-    form = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # it only reads
-    outcome = await sent(system, request("put", base={"a": 1}), schema_check=form)
+    assert ((await send_request(system, request("create"))).what, system.calls) == (
+        SendResult.LATE,
+        ["find by key"],
+    )
+    system.now, system.calls = STARTED, []
+    schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
+    outcome = await send_request(system, request("put", base={"a": 1}), schema_check=schema)
     assert (outcome.what, system.calls) == (SendResult.LATE, ["read"])
 
 
@@ -123,59 +126,57 @@ async def test_a_look_that_outlasts_the_lease_is_followed_by_no_write() -> None:
         ({"natural": None}, ["write"]),
     ],
 )
-async def test_a_create_looks_first(more: dict[str, Any], calls: list[str]) -> None:
-    """By our mark only after a try without an answer, and by what there is to look with."""
+async def test_create_searches_first(more: dict[str, Any], calls: list[str]) -> None:
+    """Search by origin ID only after an unconfirmed attempt, and only by the identifiers available."""
     system = Scripted()
-    outcome = await sent(system, request("create", **more))
-    assert (outcome.what, outcome.seen, system.calls) == (SendResult.OK, seen(), calls)
+    outcome = await send_request(system, request("create", **more))
+    assert (outcome.what, outcome.seen, system.calls) == (SendResult.OK, observed(), calls)
 
 
-async def test_where_nothing_may_be_sent_any_more_only_the_look_is_made() -> None:
+async def test_read_back_only_request_does_not_write() -> None:
     system = Scripted()
-    assert (await sent(system, request("create", only_look=True))).what == SendResult.NOTHING
+    assert (await send_request(system, request("create", only_look=True))).what == SendResult.NOTHING
     assert system.calls == ["find by key"]
 
 
-async def test_a_record_with_our_mark_is_taken_and_that_of_another_passed_over() -> None:
-    system = Scripted(marked=[seen("theirs", origin=THEIRS), seen("ours", origin=OURS)])
-    outcome = await sent(system, request("create", again=True))
-    assert (outcome.what, outcome.seen) == (SendResult.SEEN, seen("ours", origin=OURS))
-    system = Scripted(marked=[seen("theirs", origin=THEIRS)])
-    assert (await sent(system, request("create", again=True))).what == SendResult.OK
+async def test_record_with_own_origin_id_is_adopted_and_others_are_skipped() -> None:
+    system = Scripted(marked=[observed("theirs", origin=THEIRS), observed("ours", origin=OURS)])
+    outcome = await send_request(system, request("create", again=True))
+    assert (outcome.what, outcome.seen) == (SendResult.SEEN, observed("ours", origin=OURS))
+    system = Scripted(marked=[observed("theirs", origin=THEIRS)])
+    assert (await send_request(system, request("create", again=True))).what == SendResult.OK
 
 
 @pytest.mark.parametrize(
     ("alike", "whose", "what"),
     [
-        ([seen("free")], "ours", SendResult.SEEN),
-        ([seen("bound")], "twin", SendResult.TWIN),
-        ([seen("bound"), seen("other", origin=THEIRS)], "twin", SendResult.TWIN),
-        ([seen("other")], "stranger", SendResult.OK),
+        ([observed("free")], "ours", SendResult.SEEN),
+        ([observed("bound")], "twin", SendResult.TWIN),
+        ([observed("bound"), observed("other", origin=THEIRS)], "twin", SendResult.TWIN),
+        ([observed("other")], "stranger", SendResult.OK),
         ([GONE], "ours", SendResult.OK),
         ([GONE], "twin", SendResult.OK),
     ],
 )
-async def test_a_record_with_the_same_key_decides_by_whose_it_is(
+async def test_ownership_of_record_with_same_key_determines_result(
     alike: list[Observation], whose: MatchType, what: SendResult
 ) -> None:
     system = Scripted(alike=alike)
-    outcome = await sent(system, request("create"), whose)
+    outcome = await send_request(system, request("create"), whose)
     assert (outcome.what, outcome.seen is not None) == (what, what in (SendResult.SEEN, SendResult.OK))
     assert ("write" in system.calls) is (what == SendResult.OK)
 
 
 @pytest.mark.parametrize(("origin", "what"), [(None, "ok"), (OURS, "ok"), (THEIRS, "other")])
-async def test_the_answer_to_a_create_is_ours_unless_it_bears_another_mark(
-    origin: str | None, what: str
-) -> None:
-    assert (await sent(Scripted(write=seen(origin=origin)), request("create"))).what == what
+async def test_create_response_is_accepted_unless_origin_id_differs(origin: str | None, what: str) -> None:
+    assert (await send_request(Scripted(write=observed(origin=origin)), request("create"))).what == what
 
 
-# ---------------------------------------------------------------- a refused create looks once more
+# ---------------------------------------------------------------- a rejected create searches again
 @pytest.mark.parametrize(
     ("found", "what"),
     [
-        ([seen(origin=OURS)], SendResult.SEEN),
+        ([observed(origin=OURS)], SendResult.SEEN),
         ([], SendResult.REFUSED),
         (Transient(*ERROR), SendResult.WAIT),
         (Refused(*ERROR), SendResult.REFUSED),
@@ -183,10 +184,10 @@ async def test_the_answer_to_a_create_is_ours_unless_it_bears_another_mark(
         (Fatal(*ERROR), SendResult.WAIT),
     ],
 )
-async def test_a_refused_create_may_have_met_our_own_copy(found: Any, what: SendResult) -> None:
+async def test_rejected_create_searches_for_own_copy(found: Any, what: SendResult) -> None:
     refused = Refused(*ERROR)
     system = Scripted(write=refused, marked=found)
-    outcome = await sent(system, request("create", natural=None))
+    outcome = await send_request(system, request("create", natural=None))
     assert (outcome.what, system.calls) == (what, ["write", "find by mark"])
     if isinstance(found, (Transient, Refused)):
         assert outcome.error is found
@@ -195,21 +196,21 @@ async def test_a_refused_create_may_have_met_our_own_copy(found: Any, what: Send
 
 
 @pytest.mark.parametrize("op", ["put", "delete"])
-async def test_a_refused_change_looks_for_nothing(op: str) -> None:
-    system = Scripted(write=Refused(*ERROR), delete=Refused(*ERROR), marked=[seen()])
-    assert ((await sent(system, request(op))).what, system.calls) == (
+async def test_rejected_update_does_not_search(op: str) -> None:
+    system = Scripted(write=Refused(*ERROR), delete=Refused(*ERROR), marked=[observed()])
+    assert ((await send_request(system, request(op))).what, system.calls) == (
         SendResult.REFUSED,
         ["write" if op == "put" else "delete"],
     )
 
 
-# ---------------------------------------------------------------- changes
+# ---------------------------------------------------------------- updates
 @pytest.mark.parametrize(("op", "call"), [("put", "write"), ("delete", "delete")])
-async def test_a_change_is_one_call(op: str, call: str) -> None:
-    answer = seen() if op == "put" else deleted()
-    system = Scripted(**{call: answer})
-    outcome = await sent(system, request(op))
-    assert (outcome.what, outcome.seen, system.calls) == (SendResult.OK, answer, [call])
+async def test_update_or_delete_is_one_call(op: str, call: str) -> None:
+    response = observed() if op == "put" else deleted()
+    system = Scripted(**{call: response})
+    outcome = await send_request(system, request(op))
+    assert (outcome.what, outcome.seen, system.calls) == (SendResult.OK, response, [call])
 
 
 def deleted() -> Observation:
@@ -218,39 +219,41 @@ def deleted() -> Observation:
 
 @pytest.mark.parametrize("op", ["put", "delete"])
 @pytest.mark.parametrize("again", [True, False], ids=["unanswered before", "newer there"])
-async def test_a_change_that_may_have_arrived_is_read_and_not_repeated(op: str, again: bool) -> None:
-    system = Scripted(write=Stale(*ERROR), delete=Stale(*ERROR), read=seen(version=5))
-    outcome = await sent(system, request(op, again=again))
-    assert (outcome.what, outcome.seen) == (SendResult.SEEN, seen(version=5))
+async def test_possibly_applied_update_is_read_back_not_repeated(op: str, again: bool) -> None:
+    system = Scripted(write=Stale(*ERROR), delete=Stale(*ERROR), read=observed(version=5))
+    outcome = await send_request(system, request(op, again=again))
+    assert (outcome.what, outcome.seen) == (SendResult.SEEN, observed(version=5))
     assert system.calls == (["read"] if again else ["write" if op == "put" else "delete", "read"])
 
 
 @pytest.mark.parametrize("call", ["read", "write", "delete"])
-async def test_an_answer_about_another_record_is_not_taken(call: str) -> None:
-    system = Scripted(**{call: seen("another")})
-    outcome = await sent(system, request("delete" if call == "delete" else "put", again=call == "read"))
+async def test_response_for_another_record_is_discarded(call: str) -> None:
+    system = Scripted(**{call: observed("another")})
+    outcome = await send_request(
+        system, request("delete" if call == "delete" else "put", again=call == "read")
+    )
     assert (outcome.what, outcome.seen) == (SendResult.OTHER, None)
 
 
-async def test_a_record_that_its_system_does_not_know_is_no_other_one() -> None:
-    outcome = await sent(Scripted(read=None), request("put", again=True))
+async def test_missing_record_is_not_a_mix_up() -> None:
+    outcome = await send_request(Scripted(read=None), request("put", again=True))
     assert (outcome.what, outcome.seen) == (SendResult.SEEN, None)
 
 
 @pytest.mark.parametrize(
     ("shown", "what"),
     [
-        (seen(doc={"a": 1}), SendResult.OK),
-        (seen(doc={"b": 1}), SendResult.OUTDATED),
-        (seen(doc={"b": 1}, version=3), SendResult.SEEN),
+        (observed(doc={"a": 1}), SendResult.OK),
+        (observed(doc={"b": 1}), SendResult.OUTDATED),
+        (observed(doc={"b": 1}, version=3), SendResult.SEEN),
     ],
     ids=["as read", "renamed", "renamed and changed"],
 )
-async def test_a_document_in_a_form_given_up_is_not_written(shown: Observation, what: SendResult) -> None:
+async def test_document_with_outdated_schema_is_not_written(shown: Observation, what: SendResult) -> None:
     """rule: current-form"""
     system = Scripted(read=shown)
-    form = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # it only reads
-    outcome = await sent(system, request("put", base={"a": 1}), schema_check=form)
+    schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
+    outcome = await send_request(system, request("put", base={"a": 1}), schema_check=schema)
     assert (outcome.what, "write" in system.calls) == (what, what == SendResult.OK)
 
 
@@ -267,46 +270,46 @@ async def test_a_document_in_a_form_given_up_is_not_written(shown: Observation, 
         ({"a": 1, "b": {"c": 1}}, -1.0, True),
     ],
 )
-async def test_what_was_shown_just_now_is_not_asked_again(base: Any, later: float, asks: bool) -> None:
-    """rule: current-form. A clock that was set back shows nothing."""
-    system = Scripted(read=seen(doc={"a": 1, "b": {"c": 1}, "e": [{"g": 1}]}))
-    form = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # it only reads
-    await form.read_if_unverified("policy", "r1", {"a": 1, "b": {"c": 1}})
+async def test_recently_verified_schema_is_not_read_again(base: Any, later: float, asks: bool) -> None:
+    """A check does not count as recent after the clock is set back (rule: current-form)."""
+    system = Scripted(read=observed(doc={"a": 1, "b": {"c": 1}, "e": [{"g": 1}]}))
+    schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
+    await schema.read_if_unverified("policy", "r1", {"a": 1, "b": {"c": 1}})
     system.now += later
     system.calls.clear()
-    await form.read_if_unverified("policy", "r1", base)
+    await schema.read_if_unverified("policy", "r1", base)
     assert bool(system.calls) == asks
 
 
 @pytest.mark.parametrize(("with_form", "base"), [(False, {"a": 1}), (True, None)])
-async def test_without_a_document_to_compare_nothing_is_read_first(with_form: bool, base: Any) -> None:
-    system = Scripted(read=seen(doc={"b": 1}))
-    form = SchemaCheck(system, lambda: system.now) if with_form else None  # type: ignore[arg-type]  # it only reads
-    await sent(system, request("put", base=base), schema_check=form)
+async def test_schema_is_not_checked_without_base_document(with_form: bool, base: Any) -> None:
+    system = Scripted(read=observed(doc={"b": 1}))
+    schema = SchemaCheck(system, lambda: system.now) if with_form else None  # type: ignore[arg-type]  # partial stub
+    await send_request(system, request("put", base=base), schema_check=schema)
     assert system.calls == ["write"]
 
 
-# ---------------------------------------------------------------- what systems say
-async def test_an_answer_that_comes_later_is_waited_for() -> None:
+# ---------------------------------------------------------------- deferred results and errors
+async def test_deferred_response_is_reported() -> None:
     accepted, unready = Accepted(patience=5.0), Unready(WaitReason.SIGNATURE)
-    outcome = await sent(Scripted(write=accepted), request("put"))
+    outcome = await send_request(Scripted(write=accepted), request("put"))
     assert (outcome.what, outcome.accepted) == (SendResult.ACCEPTED, accepted)
-    outcome = await sent(Scripted(write=unready), request("put"))
+    outcome = await send_request(Scripted(write=unready), request("put"))
     assert (outcome.what, outcome.unready) == (SendResult.UNREADY, unready)
 
 
-async def test_what_passes_by_itself_waits() -> None:
-    """A lost answer may have arrived; a refused login and a stale create have not."""
+async def test_temporary_failure_waits() -> None:
+    """A write with a lost response may have been applied. A rejected login or stale create was not."""
     lost = Transient(*ERROR)
-    assert (await sent(Scripted(write=lost), request("put"))).error is lost
+    assert (await send_request(Scripted(write=lost), request("put"))).error is lost
     for error in (Fatal(*ERROR), Stale(*ERROR)):
-        outcome = await sent(Scripted(write=error), request("create"))
+        outcome = await send_request(Scripted(write=error), request("create"))
         assert outcome.what == SendResult.WAIT
         assert isinstance(outcome.error, Transient)
         assert (outcome.error.retry_after, outcome.error.arrived) == (FATAL_RETRY_SECONDS, False)
 
 
-# ---------------------------------------------------------------- by what the journal follows a record
+# ---------------------------------------------------------------- correlation IDs in the journal
 @pytest.mark.parametrize(
     ("went", "correlation", "noted"),
     [
@@ -316,9 +319,9 @@ async def test_what_passes_by_itself_waits() -> None:
         ([(1, "a"), (2, "b")], "", {"ways": {"1": "a", "2": "b"}}),
     ],
 )
-def test_work_goes_on_with_the_one_correlation_that_it_has(
+def test_unit_of_work_adopts_single_correlation_id(
     went: list[tuple[int | None, str]], correlation: str, noted: dict[str, Any]
 ) -> None:
     work = SimpleNamespace(correlation="own", journal_fields={})
-    set_correlation(work, went)  # type: ignore[arg-type]  # all that it touches
+    set_correlation(work, went)  # type: ignore[arg-type]  # partial stub
     assert (work.correlation, work.journal_fields) == (correlation, noted)

@@ -1,4 +1,4 @@
-"""What each result of a request does to its pair and its delivery, committed by hand over a real state."""
+"""The effect of each request result on its pair and delivery, committed manually to a real database."""
 
 from __future__ import annotations
 
@@ -34,13 +34,13 @@ from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Flavour())
-    yield one
-    one.close()
+    item = Bench(tmp_path, Flavour())
+    yield item
+    item.close()
 
 
 def created(bench: Bench) -> Request:
-    """The create that follows from a policy entered at Gosuslugi, claimed and never sent."""
+    """Enter a policy in Gosuslugi and return its create request, claimed but not sent."""
     bench.enter(G)
     bench.sees()
     return claimed(bench)
@@ -51,7 +51,7 @@ def claimed(bench: Bench) -> Request:
     return flight
 
 
-def ends(bench: Bench, flight: Request, what: SendResult, **more: Any) -> None:
+def apply_result(bench: Bench, flight: Request, what: SendResult, **more: Any) -> None:
     outcome = Outcome(flight=flight, what=what, **more)
     bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
@@ -61,8 +61,8 @@ def waiting(bench: Bench, pair: int = 1) -> tuple[DeliveryState, str] | None:
     return None if row is None else (row.state, row.reason)
 
 
-def tried(bench: Bench, times: int, reason: WaitReason) -> None:
-    """So many tries have ended for this reason."""
+def set_attempts(bench: Bench, times: int, reason: WaitReason) -> None:
+    """Set the number of attempts and the reason for which they failed."""
     query = "UPDATE delivery SET attempts = ?, reason = ?"
     bench.database.do(lambda tx: tx.execute(query, (times, reason.value)))
 
@@ -72,8 +72,8 @@ def not_before(bench: Bench) -> float:
     return float(bench.database.look(lambda tx: tx.execute(query).fetchone()[0]))
 
 
-def answer(bench: Bench, flight: Request, ref: str = "made") -> Observation:
-    """What EMIAS shows of the record that this create has made."""
+def response(bench: Bench, flight: Request, ref: str = "made") -> Observation:
+    """Return the EMIAS observation of the record that this request created."""
     return Observation(side=E, kind="policy", ref=ref, version=1, doc=flight.doc, origin=flight.origin)
 
 
@@ -89,90 +89,90 @@ def answer(bench: Bench, flight: Request, ref: str = "made") -> Observation:
         (SendResult.WAIT, {"error": Transient("MM-SYS-LOST", "", "")}, "MM-SYS-LOST"),
     ],
 )
-def test_what_is_not_done_waits_for_its_reason(
+def test_unfinished_delivery_waits_with_reason(
     bench: Bench, what: SendResult, more: dict[str, Any], reason: str
 ) -> None:
-    ends(bench, created(bench), what, **more)
+    apply_result(bench, created(bench), what, **more)
     assert waiting(bench) == (DeliveryState.WAITING, reason)
 
 
 @pytest.mark.parametrize(("arrived", "kept"), [(True, True), (False, False)])
-def test_only_what_may_have_arrived_is_looked_for(bench: Bench, arrived: bool, kept: bool) -> None:
-    ends(bench, created(bench), SendResult.WAIT, error=Transient("MM-X", "", "", arrived=arrived))
+def test_only_possibly_applied_write_stays_unconfirmed(bench: Bench, arrived: bool, kept: bool) -> None:
+    apply_result(bench, created(bench), SendResult.WAIT, error=Transient("MM-X", "", "", arrived=arrived))
     assert (bench.row.pair.emias.sent is not None) is kept
 
 
-def test_a_look_that_finds_nothing_ends_the_write_after_its_deadline(bench: Bench) -> None:
+def test_empty_read_back_after_deadline_discards_write(bench: Bench) -> None:
     flight = msgspec.structs.replace(created(bench), again=True, ended=True)
-    ends(bench, flight, SendResult.NOTHING)
+    apply_result(bench, flight, SendResult.NOTHING)
     state = bench.row.pair.emias
     assert (state.sent, state.incarnation, waiting(bench)) == (None, 1, (DeliveryState.DUE, ""))
 
 
-def test_a_twin_may_be_our_own_until_the_deadline(bench: Bench) -> None:
+def test_duplicate_may_be_own_record_before_deadline(bench: Bench) -> None:
     flight = msgspec.structs.replace(created(bench), again=True)
-    ends(bench, flight, SendResult.TWIN)
+    apply_result(bench, flight, SendResult.TWIN)
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.UNANSWERED)
     assert bench.row.pair.emias.sent is not None
 
 
-def test_a_twin_after_the_deadline_is_another_record(bench: Bench) -> None:
+def test_duplicate_after_deadline_is_another_record(bench: Bench) -> None:
     flight = msgspec.structs.replace(created(bench), again=True, ended=True)
-    ends(bench, flight, SendResult.TWIN)
+    apply_result(bench, flight, SendResult.TWIN)
     assert (waiting(bench), bench.row.pair.emias.sent) == ((DeliveryState.WAITING, WaitReason.TWIN), None)
 
 
-def test_a_refused_repetition_may_still_arrive(bench: Bench) -> None:
+def test_create_may_still_be_applied_after_retry_is_rejected(bench: Bench) -> None:
     """rule: late-write-is-no-change"""
     flight = msgspec.structs.replace(created(bench), again=True)
-    ends(
+    apply_result(
         bench, flight, SendResult.REFUSED, error=Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="")
     )
     state = bench.row.pair.emias
     assert (state.late["policy_number"], bench.row.state) == ([NUMBER], "refused")
 
 
-def test_an_answer_whose_lease_ran_out_only_shows_something(bench: Bench) -> None:
+def test_result_after_lease_expiry_does_not_change_delivery(bench: Bench) -> None:
     """rule: one-request-at-a-time"""
     flight = created(bench)
     bench.clock.at += bench.context.lease + 1.0
     bench.database.do(lambda tx: tx.execute("UPDATE delivery SET state = 'due'"))
-    ends(bench, flight, SendResult.LATE)
+    apply_result(bench, flight, SendResult.LATE)
     assert waiting(bench) == (DeliveryState.DUE, "")
 
 
-def test_an_answer_that_a_poll_was_quicker_than_ends_the_delivery(bench: Bench) -> None:
+def test_response_after_poll_completes_delivery(bench: Bench) -> None:
     flight = created(bench)
-    bench.hears(answer(bench, flight))
+    bench.hears(response(bench, flight))
     assert bench.row.pair.emias.sent is not None
-    ends(bench, flight, SendResult.OK, seen=answer(bench, flight))
+    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
     assert (waiting(bench), bench.row.state) == (None, "level")
 
 
-def test_a_created_record_that_another_pair_has_holds_both(bench: Bench) -> None:
+def test_created_record_bound_to_another_pair_holds_both(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     flight = created(bench)
     bench.enter(E, "7756410834100003")
     bench.sees(E)
     (taken,) = bench.portals[E].refs("policy")
-    ends(bench, flight, SendResult.OK, seen=answer(bench, flight, taken))
+    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight, taken))
     assert [row.pair.hold for row in bench.rows()] == [Hold.DUPLICATE, Hold.DUPLICATE]
 
 
-def test_a_look_that_finds_the_record_of_another_pair_waits(bench: Bench) -> None:
+def test_read_back_of_other_pairs_record_waits(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     flight = created(bench)
     bench.enter(E, "7756410834100003")
     bench.sees(E)
     (taken,) = bench.portals[E].refs("policy")
-    ends(bench, flight, SendResult.SEEN, seen=answer(bench, flight, taken))
+    apply_result(bench, flight, SendResult.SEEN, seen=response(bench, flight, taken))
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.BOUND)
 
 
-def test_a_look_that_finds_our_record_deleted_carries_the_delete(bench: Bench) -> None:
+def test_read_back_of_deleted_copy_propagates_delete(bench: Bench) -> None:
     flight = created(bench)
-    gone = msgspec.structs.replace(answer(bench, flight), version=2, doc=None)
-    ends(bench, flight, SendResult.SEEN, seen=gone)
+    gone = msgspec.structs.replace(response(bench, flight), version=2, doc=None)
+    apply_result(bench, flight, SendResult.SEEN, seen=gone)
     state = bench.row.pair.emias
     assert (state.presence, state.ref, waiting(bench)) == (Presence.GONE, "made", None)
     assert bench.due() == [("gosuslugi", "due")]
@@ -181,82 +181,82 @@ def test_a_look_that_finds_our_record_deleted_carries_the_delete(bench: Bench) -
 @pytest.mark.parametrize(
     ("version", "presence", "due"), [(1, Presence.GONE, [("gosuslugi", "due")]), (3, Presence.HERE, [])]
 )
-def test_a_tombstone_that_came_before_the_answer_counts_unless_it_is_older(
+def test_tombstone_before_response_applies_unless_older(
     bench: Bench, version: int, presence: Presence, due: list[tuple[str, str]]
 ) -> None:
     """rule: tombstones-stay"""
     flight = created(bench)
-    shown = answer(bench, flight)
+    shown = response(bench, flight)
     bench.hears(msgspec.structs.replace(shown, version=2, doc=None, origin=None))
-    ends(bench, flight, SendResult.OK, seen=msgspec.structs.replace(shown, version=version))
+    apply_result(bench, flight, SendResult.OK, seen=msgspec.structs.replace(shown, version=version))
     assert (bench.row.pair.emias.presence, bench.due()) == (presence, due)
 
 
-def test_an_accepted_write_waits_for_its_result(bench: Bench) -> None:
-    ends(bench, created(bench), SendResult.ACCEPTED)
+def test_accepted_write_waits_for_result(bench: Bench) -> None:
+    apply_result(bench, created(bench), SendResult.ACCEPTED)
     assert waiting(bench) == (DeliveryState.AWAITING, WaitReason.ACCEPTED)
 
 
-def test_an_accepted_change_is_looked_at_when_its_system_says(bench: Bench) -> None:
-    """The record still shows the version from before: that says nothing yet."""
+def test_accepted_update_is_checked_after_its_timeout(bench: Bench) -> None:
+    """The record still has its previous version, which is inconclusive."""
     flight, _ = changed(bench)
-    ends(bench, flight, SendResult.ACCEPTED, accepted=Accepted(patience=5.0))
+    apply_result(bench, flight, SendResult.ACCEPTED, accepted=Accepted(patience=5.0))
     assert waiting(bench) == (DeliveryState.AWAITING, WaitReason.ACCEPTED)
     assert not_before(bench) - bench.clock.at == 5.0
 
 
-def test_an_accepted_write_that_shows_already_is_done(bench: Bench) -> None:
+def test_accepted_write_already_observed_is_complete(bench: Bench) -> None:
     flight = created(bench)
-    bench.hears(answer(bench, flight))
-    ends(bench, flight, SendResult.ACCEPTED)
+    bench.hears(response(bench, flight))
+    apply_result(bench, flight, SendResult.ACCEPTED)
     assert (waiting(bench), bench.row.state) == (None, "level")
 
 
-def test_an_accepted_write_that_shows_already_makes_way_for_the_next(bench: Bench) -> None:
-    """What its source has changed meanwhile goes at once."""
+def test_accepted_write_already_observed_unblocks_next(bench: Bench) -> None:
+    """A change that the source made in the meantime is due immediately."""
     flight = created(bench)
-    bench.hears(answer(bench, flight))
+    bench.hears(response(bench, flight))
     bench.edit(G, bench.portals[G].refs("policy")[0], "phone", "+7(910)1111111")
     bench.sees(G)
-    ends(bench, flight, SendResult.ACCEPTED)
+    apply_result(bench, flight, SendResult.ACCEPTED)
     assert waiting(bench) == (DeliveryState.DUE, "")
 
 
-# ---------------------------------------------------------------- answers that nobody waits for any more
-def books(bench: Bench, account: str) -> int:
+# ---------------------------------------------------------------- responses that are no longer awaited
+def counter(bench: Bench, account: str) -> int:
     query = "SELECT COALESCE(SUM(count), 0) FROM books WHERE account = ?"
     return int(bench.database.look(lambda tx: tx.execute(query, (account,)).fetchone()[0]))
 
 
-def test_an_answer_after_its_lease_is_no_delivery(bench: Bench) -> None:
-    """rule: one-request-at-a-time. What it shows is taken in like any other record."""
+def test_response_after_lost_lease_is_not_counted_as_delivery(bench: Bench) -> None:
+    """The returned record is ingested like any other (rule: one-request-at-a-time)."""
     flight = created(bench)
     bench.database.do(lambda tx: tx.execute("UPDATE delivery SET token = token + 1"))
-    ends(bench, flight, SendResult.OK, seen=answer(bench, flight))
-    assert (bench.row.pair.emias.ref, books(bench, "delivered")) == ("made", 0)
+    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
+    assert (bench.row.pair.emias.ref, counter(bench, "delivered")) == ("made", 0)
 
 
-def test_a_change_that_a_poll_has_shown_makes_way_for_the_next(bench: Bench) -> None:
+def test_update_confirmed_by_poll_unblocks_next(bench: Bench) -> None:
     flight, shown = changed(bench)
     bench.hears(shown)
     assert bench.row.pair.emias.sent is None
     bench.edit(G, bench.portals[G].refs("policy")[0], "phone", "+7(910)2222222")
     bench.sees(G)
-    ends(bench, flight, SendResult.OK, seen=shown)
+    apply_result(bench, flight, SendResult.OK, seen=shown)
     assert waiting(bench) == (DeliveryState.DUE, "")
 
 
-def test_an_answer_for_an_erased_pair_is_a_record_like_any_other(bench: Bench) -> None:
+def test_response_for_erased_pair_is_ingested_as_new_record(bench: Bench) -> None:
     flight = created(bench)
     for query in ("DELETE FROM delivery", "DELETE FROM alias", "DELETE FROM pair"):
         bench.database.do(lambda tx, query=query: tx.execute(query))
-    ends(bench, flight, SendResult.OK, seen=answer(bench, flight))
+    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
     assert [(row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()] == [(None, "made")]
 
 
-# ---------------------------------------------------------------- what an answer shows
+# ---------------------------------------------------------------- response content
 def changed(bench: Bench, **document: Any) -> tuple[Request, Observation]:
-    """A change of the phone on its way to EMIAS, and the answer that shows it."""
+    """Return a claimed phone number update for EMIAS and a response that contains it."""
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -269,26 +269,26 @@ def changed(bench: Bench, **document: Any) -> tuple[Request, Observation]:
     ("what", "document", "unkept"),
     [
         (SendResult.OK, {"email": None}, ("email",)),
-        (SendResult.OK, {"email": None, "birthDate": "вчера"}, ()),  # nobody can tell what else is wrong
-        (SendResult.SEEN, {"email": None}, ()),  # somebody may have emptied it since
+        (SendResult.OK, {"email": None, "birthDate": "вчера"}, ()),  # an invalid record is inconclusive
+        (SendResult.SEEN, {"email": None}, ()),  # a user may have cleared it since
     ],
 )
-def test_what_a_system_drops_from_our_write_is_nobodys_edit(
+def test_field_dropped_from_write_is_not_an_edit(
     bench: Bench, what: SendResult, document: dict[str, Any], unkept: tuple[str, ...]
 ) -> None:
     flight, shown = changed(bench, **document)
-    ends(bench, flight, what, seen=shown)
+    apply_result(bench, flight, what, seen=shown)
     assert bench.row.pair.emias.unkept == unkept
 
 
-def test_a_record_that_was_read_after_the_write_is_no_answer(bench: Bench) -> None:
-    """rule: unanswered-until-seen. Somebody may have emptied the field since."""
+def test_read_back_is_not_treated_as_response(bench: Bench) -> None:
+    """A user may have cleared the field since the write (rule: unanswered-until-seen)."""
     flight, shown = changed(bench, email=None)
-    ends(bench, flight, SendResult.OK, seen=msgspec.structs.replace(shown, read_back=True))
+    apply_result(bench, flight, SendResult.OK, seen=msgspec.structs.replace(shown, read_back=True))
     assert bench.row.pair.emias.unkept == ()
 
 
-def test_a_record_entered_again_during_our_delete_is_made_anew(bench: Bench) -> None:
+def test_record_reentered_during_delete_is_recreated(bench: Bench) -> None:
     """rule: own-delete-is-nobodys"""
     g, e = bench.level()
     bench.portals[G].remove("policy", g)
@@ -296,50 +296,54 @@ def test_a_record_entered_again_during_our_delete_is_made_anew(bench: Bench) -> 
     flight = claimed(bench)
     bench.enter(G)
     bench.sees(G)
-    ends(bench, flight, SendResult.OK, seen=Observation(side=E, kind="policy", ref=e, version=2, doc=None))
+    apply_result(
+        bench, flight, SendResult.OK, seen=Observation(side=E, kind="policy", ref=e, version=2, doc=None)
+    )
     assert bench.due() == [("emias", "due")]
 
 
-def test_a_change_of_a_record_deleted_in_the_same_moment_is_over(bench: Bench) -> None:
+def test_update_of_concurrently_deleted_record_ends(bench: Bench) -> None:
     flight, shown = changed(bench)
-    ends(bench, flight, SendResult.OK, seen=msgspec.structs.replace(shown, doc=None))
+    apply_result(bench, flight, SendResult.OK, seen=msgspec.structs.replace(shown, doc=None))
     assert (bench.row.pair.emias.presence, bench.row.pair.emias.sent) == (Presence.GONE, None)
 
 
-def test_a_policy_that_gets_another_number_is_still_its_owners(bench: Bench) -> None:
-    """rule: patient-stays. Somebody corrects the number while our change is on its way."""
+def test_policy_with_corrected_number_is_not_held(bench: Bench) -> None:
+    """A user corrects the number while the update is in flight (rule: patient-stays)."""
     flight, shown = changed(bench, policyNumber="7756410834100001")
-    ends(bench, flight, SendResult.OK, seen=shown)
+    apply_result(bench, flight, SendResult.OK, seen=shown)
     assert bench.row.pair.hold is None
 
 
-def test_a_record_in_another_form_is_changed_anew(bench: Bench) -> None:
-    """rule: current-form. Nothing was sent, so it does not count as a try."""
+def test_update_with_outdated_schema_is_rebuilt(bench: Bench) -> None:
+    """Nothing was sent, so this does not count as an attempt (rule: current-form)."""
     flight, shown = changed(bench)
-    ends(bench, flight, SendResult.OUTDATED, seen=msgspec.structs.replace(shown, version=1, doc=flight.base))
+    apply_result(
+        bench, flight, SendResult.OUTDATED, seen=msgspec.structs.replace(shown, version=1, doc=flight.base)
+    )
     assert (waiting(bench), bench.row.pair.emias.sent) == ((DeliveryState.WAITING, WaitReason.TURN), None)
 
 
 def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **more: Any) -> Observation:
-    """A visit as a system shows it; all of one bench have the same doctor and hour."""
+    """Return a visit observation. All visits of one bench have the same doctor and time."""
     hour = bench.__dict__.setdefault("hour", bench.people.fresh("visit", NUMBER))
     doc = bench.people.document("visit", side, hour | {"policy_number": patient} | more)
     return Observation(side=side, kind="visit", ref=ref, version=1, doc=doc)
 
 
 def booked(bench: Bench) -> Request:
-    """The create of a visit that was booked at Gosuslugi."""
+    """Return the create request for a visit booked in Gosuslugi."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "a"))
     return claimed(bench)
 
 
-def test_an_answer_that_does_not_name_its_patient_is_no_mix_up(bench: Bench) -> None:
+def test_response_without_patient_is_not_a_mix_up(bench: Bench) -> None:
     """rule: patient-stays"""
     flight = booked(bench)
     doc = {name: value for name, value in (flight.doc or {}).items() if name != "policyNumber"}
     seen = Observation(side=E, kind="visit", ref="made", version=1, doc=doc, origin=flight.origin)
-    ends(bench, flight, SendResult.OK, seen=seen)
+    apply_result(bench, flight, SendResult.OK, seen=seen)
     assert bench.row.state == "invalid"
 
 
@@ -348,38 +352,38 @@ def test_an_answer_that_does_not_name_its_patient_is_no_mix_up(bench: Bench) -> 
     [
         ({}, "level"),
         ({"policyNumber": "7756410834100001"}, "quarantined"),
-        ({"policyNumber": "7756410834100001", "startTime": "?"}, "quarantined"),  # whose it is can be read
+        ({"policyNumber": "7756410834100001", "startTime": "?"}, "quarantined"),  # patient is valid
     ],
 )
-def test_an_answer_with_another_patient_stops_the_pair(
+def test_response_with_other_patient_quarantines_pair(
     bench: Bench, shown: dict[str, str], state: str
 ) -> None:
-    """rule: patient-stays. Nothing of that record is kept."""
+    """Nothing from that record is stored (rule: patient-stays)."""
     flight = booked(bench)
     doc = (flight.doc or {}) | shown
     seen = Observation(side=E, kind="visit", ref="made", version=1, doc=doc, origin=flight.origin)
-    ends(bench, flight, SendResult.OK, seen=seen)
+    apply_result(bench, flight, SendResult.OK, seen=seen)
     assert (bench.row.state, bench.row.pair.emias.doc is None) == (state, state == "quarantined")
 
 
 @pytest.mark.parametrize("what", [SendResult.OK, SendResult.OTHER])
-def test_an_answer_about_another_policy_stops_the_pair(bench: Bench, what: SendResult) -> None:
+def test_response_for_another_policy_quarantines_pair(bench: Bench, what: SendResult) -> None:
     """rule: patient-stays"""
     flight = created(bench)
     doc = (flight.doc or {}) | {"policyNumber": "7756410834100001"}
-    seen = msgspec.structs.replace(answer(bench, flight), doc=doc) if what == SendResult.OK else None
-    ends(bench, flight, what, seen=seen)
+    seen = msgspec.structs.replace(response(bench, flight), doc=doc) if what == SendResult.OK else None
+    apply_result(bench, flight, what, seen=seen)
     assert bench.row.state == "quarantined"
 
 
-def test_an_answer_about_another_visit_stops_the_pair(bench: Bench) -> None:
+def test_response_for_another_visit_quarantines_pair(bench: Bench) -> None:
     """rule: patient-stays"""
-    ends(bench, booked(bench), SendResult.OTHER)
+    apply_result(bench, booked(bench), SendResult.OTHER)
     assert bench.row.state == "quarantined"
 
 
-def test_an_answer_about_another_clinic_is_only_asked_again(bench: Bench) -> None:
-    """Nobody's data can be mixed up there."""
+def test_response_for_another_organization_is_only_retried(bench: Bench) -> None:
+    """An organization has no patient data that could be mixed up."""
     mappings = load_mappings()
     bench.context = dataclasses.replace(bench.context, mappings=mappings)
     clinic = {rule.name: rule.example for rule in mappings["organization"].rule.fields}
@@ -393,128 +397,132 @@ def test_an_answer_about_another_clinic_is_only_asked_again(bench: Bench) -> Non
         (flight,) = claim(tx, bench.context, G, 1).requests
         return flight
 
-    ends(bench, bench.database.do(begin), SendResult.OTHER)
+    apply_result(bench, bench.database.do(begin), SendResult.OTHER)
     assert (bench.row.pair.hold, bench.due()) == (None, [("gosuslugi", "waiting")])
 
 
-# ---------------------------------------------------------------- two records for one place
-def test_two_records_of_our_making_are_a_persons_question(bench: Bench) -> None:
+# ---------------------------------------------------------------- two records for one side
+def test_two_created_records_require_review(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     flight = created(bench)
-    bench.hears(answer(bench, flight, "copied"))
-    ends(bench, flight, SendResult.OK, seen=answer(bench, flight))
+    bench.hears(response(bench, flight, "copied"))
+    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
     assert bench.row.pair.hold == Hold.SURPLUS
 
 
 def entered_there(bench: Bench, *, deleted: bool) -> Request:
-    """While our create is on its way, somebody enters the record at EMIAS and deletes it again."""
+    """Enter the record in EMIAS while the create is in flight, and optionally delete it again."""
     flight = created(bench)
-    theirs = msgspec.structs.replace(answer(bench, flight, "theirs"), origin=None)
-    bench.hears(theirs)
+    entered = msgspec.structs.replace(response(bench, flight, "theirs"), origin=None)
+    bench.hears(entered)
     if deleted:
-        bench.hears(msgspec.structs.replace(theirs, version=2, doc=None))
+        bench.hears(msgspec.structs.replace(entered, version=2, doc=None))
     return flight
 
 
 @pytest.mark.parametrize("what", [SendResult.OK, SendResult.SEEN])
-def test_our_record_takes_the_place_of_one_entered_meanwhile(bench: Bench, what: SendResult) -> None:
-    """rule: one-pair-per-record. That one gets a pair of its own."""
+def test_created_record_replaces_concurrently_entered_record(bench: Bench, what: SendResult) -> None:
+    """The other record gets its own pair (rule: one-pair-per-record)."""
     flight = entered_there(bench, deleted=False)
-    ends(bench, flight, what, seen=answer(bench, flight))
+    apply_result(bench, flight, what, seen=response(bench, flight))
     assert [row.pair.emias.ref for row in bench.rows()] == ["made", "theirs"]
 
 
-def test_our_record_takes_the_place_of_one_deleted_meanwhile(bench: Bench) -> None:
+def test_created_record_replaces_concurrently_deleted_record(bench: Bench) -> None:
     flight = entered_there(bench, deleted=True)
-    ends(bench, flight, SendResult.OK, seen=answer(bench, flight))
+    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
     assert (bench.row.pair.emias.ref, bench.row.pair.hold) == ("made", None)
 
 
-def test_a_look_finds_our_record_in_place_of_one_deleted_meanwhile(bench: Bench) -> None:
+def test_read_back_replaces_concurrently_deleted_record(bench: Bench) -> None:
     flight = entered_there(bench, deleted=True)
-    ends(bench, flight, SendResult.SEEN, seen=answer(bench, flight))
+    apply_result(bench, flight, SendResult.SEEN, seen=response(bench, flight))
     assert (bench.row.pair.emias.ref, bench.row.pair.emias.presence) == ("made", Presence.HERE)
 
 
 @pytest.mark.parametrize("again", [False, True])
-def test_a_look_from_before_a_delete_revives_nothing(bench: Bench, again: bool) -> None:
+def test_read_back_older_than_delete_restores_nothing(bench: Bench, again: bool) -> None:
     """rule: newer-versions-only"""
     flight = msgspec.structs.replace(entered_there(bench, deleted=True), again=again)
-    seen = msgspec.structs.replace(answer(bench, flight, "theirs"), origin=None)
-    ends(bench, flight, SendResult.SEEN, seen=seen)
+    seen = msgspec.structs.replace(response(bench, flight, "theirs"), origin=None)
+    apply_result(bench, flight, SendResult.SEEN, seen=seen)
     assert (bench.row.pair.emias.presence, bench.row.pair.emias.sent) == (Presence.GONE, None)
 
 
-def test_a_look_that_finds_another_person_in_place_of_a_deleted_record_asks(bench: Bench) -> None:
-    """rule: never-by-name. The question is about one pair, not about two."""
+def test_other_person_replacing_deleted_record_requires_review(bench: Bench) -> None:
+    """The review concerns one pair, not two (rule: never-by-name)."""
     flight = entered_there(bench, deleted=True)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
-    shown = msgspec.structs.replace(answer(bench, flight), doc={**(flight.doc or {}), **person}, origin=None)
-    ends(bench, flight, SendResult.SEEN, seen=shown)
+    shown = msgspec.structs.replace(
+        response(bench, flight), doc={**(flight.doc or {}), **person}, origin=None
+    )
+    apply_result(bench, flight, SendResult.SEEN, seen=shown)
     assert (bench.row.pair.emias.ref, bench.row.pair.hold) == ("made", Hold.IDENTITY)
 
 
 @pytest.mark.parametrize(
     ("again", "ended", "shown", "reason"),
     [
-        (True, False, {}, WaitReason.UNANSWERED),  # it may still arrive
+        (True, False, {}, WaitReason.UNANSWERED),  # it may still be applied
         (True, True, {}, ""),
-        (False, False, {}, ""),  # it was answered: the record has another version than we knew
+        (False, False, {}, ""),  # a response arrived, with an unexpected version
         (True, False, {"birthDate": "вчера"}, WaitReason.UNREADABLE),
     ],
 )
-def test_a_look_that_does_not_show_our_change_ends_it_once_it_cannot_arrive(
+def test_unapplied_update_is_discarded_once_it_cannot_arrive(
     bench: Bench, again: bool, ended: bool, shown: dict[str, str], reason: str
 ) -> None:
     """rule: unanswered-until-seen"""
     flight, seen = changed(bench)
     flight = msgspec.structs.replace(flight, again=again, ended=ended)
     seen = msgspec.structs.replace(seen, version=2 if shown else 1, doc=(flight.base or {}) | shown)
-    ends(bench, flight, SendResult.SEEN, seen=seen)
+    apply_result(bench, flight, SendResult.SEEN, seen=seen)
     assert waiting(bench) == (DeliveryState.WAITING if reason else DeliveryState.DUE, reason)
 
 
 @pytest.mark.parametrize(("ours", "hold"), [(False, Hold.IDENTITY), (True, None)])
-def test_a_look_that_finds_another_person_asks_unless_the_record_is_ours(
+def test_read_back_of_other_person_requires_review_unless_origin_id_matches(
     bench: Bench, ours: bool, hold: Hold | None
 ) -> None:
-    """rule: never-by-name. Our own record may have been edited since."""
+    """A record that medmost created may have been edited since (rule: never-by-name)."""
     flight = created(bench)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
-    found = msgspec.structs.replace(answer(bench, flight), doc={**(flight.doc or {}), **person})
-    ends(bench, flight, SendResult.SEEN, seen=found if ours else msgspec.structs.replace(found, origin=None))
+    found = msgspec.structs.replace(response(bench, flight), doc={**(flight.doc or {}), **person})
+    apply_result(
+        bench, flight, SendResult.SEEN, seen=found if ours else msgspec.structs.replace(found, origin=None)
+    )
     assert bench.row.pair.hold == hold
 
 
-def test_a_look_that_finds_a_deleted_record_ends_the_change(bench: Bench) -> None:
+def test_read_back_of_deleted_record_ends_update(bench: Bench) -> None:
     flight, shown = changed(bench)
-    ends(bench, flight, SendResult.SEEN, seen=msgspec.structs.replace(shown, doc=None))
+    apply_result(bench, flight, SendResult.SEEN, seen=msgspec.structs.replace(shown, doc=None))
     assert (bench.row.pair.emias.presence, bench.open()) == (Presence.GONE, ["*"])
 
 
-def test_a_twin_that_stays_is_a_persons_question(bench: Bench) -> None:
+def test_persistent_duplicate_requires_review(bench: Bench) -> None:
     flight = created(bench)
-    tried(bench, 10, WaitReason.TWIN)
-    ends(bench, flight, SendResult.TWIN)
+    set_attempts(bench, 10, WaitReason.TWIN)
+    apply_result(bench, flight, SendResult.TWIN)
     assert (bench.row.state, bench.row.pair.refused, waiting(bench)) == ("refused", "emias MM-TWIN", None)
 
 
-def test_a_create_does_not_wait_for_a_twin_that_stays(bench: Bench) -> None:
-    """Only a record of a former patient is going to be taken away."""
+def test_create_does_not_treat_lasting_duplicate_as_parent(bench: Bench) -> None:
+    """Only the record of a previous patient is going to be deleted."""
     flight = created(bench)
     e = bench.enter(E, "7756410834100001")
     bench.sees(E)
     bench.edit(E, e, "key", NUMBER)
     bench.sees(E)
-    ends(bench, flight, SendResult.TWIN)
+    apply_result(bench, flight, SendResult.TWIN)
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.TWIN)
 
 
 @pytest.mark.parametrize(("corrected_at", "reason"), [(G, "parent:1"), (E, WaitReason.TWIN)])
-def test_a_visit_waits_until_the_copy_of_a_former_patient_is_gone(
+def test_visit_waits_until_previous_patients_copy_is_deleted(
     bench: Bench, corrected_at: Side, reason: str
 ) -> None:
-    """rule: patient-stays. One system has put the patient right, the other still has the copy."""
+    """One system has corrected the patient, and the other still has the copy (rule: patient-stays)."""
     bench.sees_all("visit")
     for side, ref in ((G, "a"), (E, "h")):
         bench.hears(visit(bench, side, ref))
@@ -529,74 +537,70 @@ def test_a_visit_waits_until_the_copy_of_a_former_patient_is_gone(
     bench.database.do(corrected)
     bench.hears(visit(bench, G, "b"))
     flights = bench.database.do(lambda tx: claim(tx, bench.context, E, 5)).requests
-    ends(bench, next(flight for flight in flights if flight.pair == 2), SendResult.TWIN)
+    apply_result(bench, next(flight for flight in flights if flight.pair == 2), SendResult.TWIN)
     assert waiting(bench, 2) == (DeliveryState.WAITING, reason)
 
 
 # ---------------------------------------------------------------- waits
 @pytest.mark.parametrize("again", [False, True])
 @pytest.mark.parametrize("what", ["unready", "unreachable"])
-def test_a_first_try_that_never_left_is_forgotten(bench: Bench, what: str, again: bool) -> None:
-    """rule: look-before-repeat. The try before it may have arrived."""
+def test_unsent_first_attempt_is_discarded(bench: Bench, what: str, again: bool) -> None:
+    """A retry stays unconfirmed, because an earlier attempt may have arrived (rule: look-before-repeat)."""
     flight = msgspec.structs.replace(created(bench), again=again)
     if what == "unready":
-        ends(bench, flight, SendResult.UNREADY, unready=Unready(WaitReason.SIGNATURE))
+        apply_result(bench, flight, SendResult.UNREADY, unready=Unready(WaitReason.SIGNATURE))
     else:
-        ends(bench, flight, SendResult.WAIT, error=Transient("MM-SYS-DOWN", "", "", arrived=False))
+        apply_result(bench, flight, SendResult.WAIT, error=Transient("MM-SYS-DOWN", "", "", arrived=False))
     assert (bench.row.pair.emias.sent is not None) is again
 
 
 @pytest.mark.parametrize(("arrived", "seconds"), [(False, 10.0), (True, 320.0)])
-def test_what_an_outage_holds_up_goes_soon_after_it(bench: Bench, arrived: bool, seconds: float) -> None:
-    """A write that its system cannot stand is tried ever more rarely."""
+def test_delivery_is_retried_soon_during_outage(bench: Bench, arrived: bool, seconds: float) -> None:
+    """In contrast, a write that reaches the system and fails gets an increasing backoff."""
     flight = created(bench)
     bench.database.do(lambda tx: tx.execute("UPDATE delivery SET attempts = 25"))
-    ends(bench, flight, SendResult.WAIT, error=Transient("MM-X", "", "", arrived=arrived))
+    apply_result(bench, flight, SendResult.WAIT, error=Transient("MM-X", "", "", arrived=arrived))
     assert not_before(bench) - bench.clock.at == seconds
 
 
-def no(means: Any = None) -> Refused:
+def rejection(means: Any = None) -> Refused:
     return Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="", means=means)
 
 
 @pytest.mark.parametrize(
     ("op", "again", "kept"), [("create", False, True), ("put", False, False), ("put", True, True)]
 )
-def test_a_change_that_met_a_busy_system_is_worked_out_anew(
-    bench: Bench, op: str, again: bool, kept: bool
-) -> None:
-    """A create is repeated as it was sent, and so is what may have arrived."""
+def test_update_rejected_by_busy_system_is_rebuilt(bench: Bench, op: str, again: bool, kept: bool) -> None:
+    """A create stays pending as it was sent, and so does any write that may have been applied."""
     flight = created(bench) if op == "create" else changed(bench)[0]
-    busy = Transient("MM-SYS-BUSY", "", "", refusal=no())
-    ends(bench, msgspec.structs.replace(flight, again=again), SendResult.WAIT, error=busy)
+    busy = Transient("MM-SYS-BUSY", "", "", refusal=rejection())
+    apply_result(bench, msgspec.structs.replace(flight, again=again), SendResult.WAIT, error=busy)
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.AT_WORK)
     assert (bench.row.pair.emias.sent is not None) is kept
 
 
-def test_a_system_that_stays_busy_has_refused(bench: Bench) -> None:
+def test_persistently_busy_system_counts_as_rejection(bench: Bench) -> None:
     flight = created(bench)
-    tried(bench, 8, WaitReason.AT_WORK)
-    ends(bench, flight, SendResult.WAIT, error=Transient("MM-SYS-BUSY", "", "", refusal=no()))
+    set_attempts(bench, 8, WaitReason.AT_WORK)
+    apply_result(bench, flight, SendResult.WAIT, error=Transient("MM-SYS-BUSY", "", "", refusal=rejection()))
     assert (bench.row.state, waiting(bench)) == ("refused", None)
 
 
-def test_a_wait_is_spread_by_the_jitter_of_the_context(bench: Bench) -> None:
+def test_retry_delay_uses_jitter_of_context(bench: Bench) -> None:
     outcome = Outcome(flight=created(bench), what=SendResult.WAIT, error=Transient("MM-X", "", ""))
     bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome]))
     assert not_before(bench) > bench.clock.at
 
 
-def test_a_busy_system_says_when_to_come_again(bench: Bench) -> None:
-    busy = Transient("MM-SYS-BUSY", "", "", refusal=no(), retry_after=30.0)
-    ends(bench, created(bench), SendResult.WAIT, error=busy)
+def test_retry_after_of_busy_system_is_respected(bench: Bench) -> None:
+    busy = Transient("MM-SYS-BUSY", "", "", refusal=rejection(), retry_after=30.0)
+    apply_result(bench, created(bench), SendResult.WAIT, error=busy)
     assert not_before(bench) - bench.clock.at == 30.0
 
 
 @pytest.mark.parametrize("before", [None, "deleted since"])
-def test_a_copy_is_found_by_its_hour_though_its_source_was_cancelled_meanwhile(
-    bench: Bench, before: str | None
-) -> None:
-    """rule: one-pair-per-record. A system that keeps no mark of ours: the look went by what was sent."""
+def test_copy_is_found_by_slot_after_source_is_canceled(bench: Bench, before: str | None) -> None:
+    """The system stores no origin ID, so the search uses the sent values (rule: one-pair-per-record)."""
     flight = booked(bench)
     if before is not None:
         own = visit(bench, E, "own")
@@ -604,21 +608,21 @@ def test_a_copy_is_found_by_its_hour_though_its_source_was_cancelled_meanwhile(
         bench.hears(msgspec.structs.replace(own, version=2, doc=None))
     bench.hears(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
     again = msgspec.structs.replace(flight, again=True, ended=True)
-    ends(bench, again, SendResult.SEEN, seen=visit(bench, E, "made"))
+    apply_result(bench, again, SendResult.SEEN, seen=visit(bench, E, "made"))
     assert [(row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()] == [("a", "made")]
 
 
-# ---------------------------------------------------------------- refusals
+# ---------------------------------------------------------------- rejections
 @pytest.mark.parametrize(("reason", "told"), [("", "emias NO"), ("занято", "emias NO: занято")])
-def test_a_refusal_is_kept_in_the_words_of_its_system(bench: Bench, reason: str, told: str) -> None:
+def test_rejection_is_stored_with_remote_message(bench: Bench, reason: str, told: str) -> None:
     error = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason=reason)
-    ends(bench, created(bench), SendResult.REFUSED, error=error)
+    apply_result(bench, created(bench), SendResult.REFUSED, error=error)
     assert bench.row.pair.refused == told
 
 
 @pytest.mark.parametrize("then", ["corrected", "deleted"])
-def test_what_was_corrected_meanwhile_is_not_refused(bench: Bench, then: str) -> None:
-    """The refusal came for a value that its source shows no more."""
+def test_rejection_is_ignored_if_source_has_changed(bench: Bench, then: str) -> None:
+    """The rejection applies to a value that the source no longer has."""
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
@@ -628,21 +632,21 @@ def test_what_was_corrected_meanwhile_is_not_refused(bench: Bench, then: str) ->
     else:
         bench.portals[G].remove("policy", g)
     bench.sees(G)
-    ends(bench, flight, SendResult.REFUSED, error=no())
+    apply_result(bench, flight, SendResult.REFUSED, error=rejection())
     assert claimed(bench).op == ("put" if then == "corrected" else "delete")
 
 
-def test_a_create_that_was_refused_after_its_source_was_deleted_is_over(bench: Bench) -> None:
+def test_rejected_create_of_deleted_source_closes_pair(bench: Bench) -> None:
     flight = created(bench)
     bench.portals[G].remove("policy", *bench.portals[G].refs("policy"))
     bench.sees(G)
-    ends(bench, flight, SendResult.REFUSED, error=no())
+    apply_result(bench, flight, SendResult.REFUSED, error=rejection())
     assert (bench.rows(), bench.due()) == ([], [])
 
 
-def test_a_first_try_that_was_refused_leaves_nothing_to_expect(bench: Bench) -> None:
-    """rule: late-write-is-no-change. The same value there is somebody's edit."""
-    ends(bench, created(bench), SendResult.REFUSED, error=no())
+def test_rejected_first_attempt_records_no_late_values(bench: Bench) -> None:
+    """If the same value appears later, it is a user's edit (rule: late-write-is-no-change)."""
+    apply_result(bench, created(bench), SendResult.REFUSED, error=rejection())
     assert bench.row.pair.emias.late == {}
 
 
@@ -650,24 +654,24 @@ def test_a_first_try_that_was_refused_leaves_nothing_to_expect(bench: Bench) -> 
     ("means", "state", "wait"),
     [(None, "refused", None), ("unknown_parent", "behind", (DeliveryState.WAITING, "parent:1"))],
 )
-def test_only_a_missing_parent_is_waited_for(
+def test_only_missing_parent_error_waits_for_parent(
     bench: Bench, means: Any, state: str, wait: tuple[DeliveryState, str] | None
 ) -> None:
-    """The policy is on its way, and the visit may be refused for something else."""
+    """The policy is still in flight, but the visit may be rejected for another reason."""
     bench.sees_all("visit")
     bench.enter(G)
     bench.sees()
     bench.hears(visit(bench, G, "a"))
     claimed(bench)
-    ends(bench, claimed(bench), SendResult.REFUSED, error=no(means))
+    apply_result(bench, claimed(bench), SendResult.REFUSED, error=rejection(means))
     assert (bench.rows()[1].state, waiting(bench, 2)) == (state, wait)
 
 
-def test_only_a_visit_refused_for_its_hour_goes_on_once_that_is_free(bench: Bench) -> None:
+def test_visit_rejected_for_other_reason_ignores_freed_slot(bench: Bench) -> None:
     flight = booked(bench)
     holder = visit(bench, E, "h", "7756410834100001")
     bench.hears(holder)
-    ends(bench, flight, SendResult.REFUSED, error=no())
+    apply_result(bench, flight, SendResult.REFUSED, error=rejection())
     ended = visit(bench, E, "h", "7756410834100001", status="cancelled")
     bench.hears(msgspec.structs.replace(ended, version=2))
     assert bench.rows()[0].state == "refused"
@@ -677,51 +681,53 @@ TAKEN = Refused("MM-SYS-REFUSED", "нет", "no", said="TAKEN", reason="заня
 
 
 @pytest.mark.parametrize("cancelled", [False, True])
-def test_a_visit_without_an_hour_is_rejected_at_its_source(bench: Bench, cancelled: bool) -> None:
-    """EMIAS rules over its hours. A visit that has ended meanwhile stays as it is."""
+def test_visit_without_slot_is_rejected_at_source(bench: Bench, cancelled: bool) -> None:
+    """EMIAS is authoritative for its time slots. A visit that has already ended is left unchanged."""
     flight = booked(bench)
     if cancelled:
         bench.hears(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
-    ends(bench, flight, SendResult.REFUSED, error=TAKEN)
-    wanted = {name: one.value for name, one in bench.row.pair.wanted.items()}
+    apply_result(bench, flight, SendResult.REFUSED, error=TAKEN)
+    wanted = {name: item.value for name, item in bench.row.pair.wanted.items()}
     assert wanted == ({} if cancelled else {"status": "rejected", "cancel_reason": "занято"})
 
 
-def test_a_source_that_does_not_take_the_rejection_is_not_asked_for_ever(bench: Bench) -> None:
-    ends(bench, booked(bench), SendResult.REFUSED, error=TAKEN)
+def test_rejected_write_back_is_not_retried(bench: Bench) -> None:
+    apply_result(bench, booked(bench), SendResult.REFUSED, error=TAKEN)
     (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).requests
-    ends(bench, flight, SendResult.REFUSED, error=no())
+    apply_result(bench, flight, SendResult.REFUSED, error=rejection())
     assert (bench.row.state, bench.due()) == ("refused", [])
 
 
-def test_a_visit_that_cannot_move_is_a_persons_question(bench: Bench) -> None:
-    """It still has its former hour, so it is not rejected."""
+def test_visit_that_cannot_move_requires_review(bench: Bench) -> None:
+    """The visit still has its previous slot, so its status does not become rejected."""
     bench.sees_all("visit")
     for side, ref in ((G, "a"), (E, "h")):
         bench.hears(visit(bench, side, ref))
     bench.hears(msgspec.structs.replace(visit(bench, G, "a", **bench.people.hour()), version=2))
-    ends(bench, claimed(bench), SendResult.REFUSED, error=TAKEN)
+    apply_result(bench, claimed(bench), SendResult.REFUSED, error=TAKEN)
     assert (bench.row.pair.refused, bench.row.pair.wanted) == ("emias TAKEN: занято", {})
 
 
 @pytest.mark.parametrize("tries", [1, 8])
-def test_an_hour_that_the_portal_has_given_away_is_waited_for(bench: Bench, tries: int) -> None:
-    """However long that takes: after some tries people see it, and it still goes on."""
+def test_visit_waits_for_slot_taken_in_portal(bench: Bench, tries: int) -> None:
+    """After several attempts the pair is reported to operators, but it still resumes once the slot is
+    free.
+    """
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "h", "7756410834100001"))
     bench.hears(visit(bench, E, "b"))
     (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).requests
-    tried(bench, tries, WaitReason.HOUR)
-    ends(bench, flight, SendResult.REFUSED, error=TAKEN)
+    set_attempts(bench, tries, WaitReason.HOUR)
+    apply_result(bench, flight, SendResult.REFUSED, error=TAKEN)
     assert bench.rows()[1].state == ("behind" if tries == 1 else "refused")
     ended = visit(bench, G, "h", "7756410834100001", status="cancelled")
     bench.hears(msgspec.structs.replace(ended, version=2))
     assert ("gosuslugi", "due") in bench.due()
 
 
-# ---------------------------------------------------------------- children of records that are not there yet
+# ---------------------------------------------------------------- children of missing records
 def parent_of(bench: Bench, pair: int, *, read: bool = True) -> int | None:
-    """Which record the delivery of a pair to EMIAS has to wait for."""
+    """Return the parent pair that must reach EMIAS before this pair's delivery."""
 
     def look(tx: Transaction) -> int | None:
         work = UnitOfWork(tx, bench.context, "test")
@@ -733,8 +739,8 @@ def parent_of(bench: Bench, pair: int, *, read: bool = True) -> int | None:
     return bench.database.do(look)
 
 
-def test_a_visit_waits_for_its_policy_alone(bench: Bench) -> None:
-    """rule: parents-first. The organization and the schedule are no kinds of this exchange."""
+def test_visit_waits_only_for_its_policy(bench: Bench) -> None:
+    """Organizations and schedules are not synchronized in this setup (rule: parents-first)."""
     bench.enter(G)
     bench.portals[G].put("visit", bench.people.document("visit", G, bench.people.fresh("visit", NUMBER)))
     bench.sees(G)
@@ -745,14 +751,14 @@ def test_a_visit_waits_for_its_policy_alone(bench: Bench) -> None:
     assert parent_of(bench, visit) is None
 
 
-def test_a_child_is_due_as_soon_as_its_parent_is_there(bench: Bench) -> None:
+def test_child_is_due_as_soon_as_parent_exists(bench: Bench) -> None:
     """rule: parents-first"""
     flight = created(bench)
     bench.portals[G].put("visit", bench.people.document("visit", G, bench.people.fresh("visit", NUMBER)))
     bench.finish(bench.poll(G, "visit"))
     child = "UPDATE delivery SET state = 'waiting', reason = 'parent:1', not_before = 1e12 WHERE pair = 2"
     bench.database.do(lambda tx: tx.execute(child))
-    page = [bench.context.map_observation(answer(bench, flight))]
+    page = [bench.context.map_observation(response(bench, flight))]
     owed = [
         bench.database.do(lambda tx: ingest_mapped(tx, bench.context, page, act="poll")).owed
         for _ in range(2)
@@ -761,9 +767,7 @@ def test_a_child_is_due_as_soon_as_its_parent_is_there(bench: Bench) -> None:
     assert bench.database.look(lambda tx: of_pairs(tx, [2]))[2, E.value].state == DeliveryState.DUE
 
 
-def test_an_organization_that_names_itself_waits_for_nobody(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_self_referencing_organization_does_not_wait(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     kind = load_mappings()["organization"]
     monkeypatch.setitem(bench.context.mappings, "organization", kind)
     fields = {rule.name: rule.example for rule in kind.rule.fields}

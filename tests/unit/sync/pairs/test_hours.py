@@ -1,4 +1,4 @@
-"""An hour that a system holds for another visit is waited for, however long that takes."""
+"""A visit waits for a time slot that another visit occupies, however long that takes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ BORIS = "7756410834100002"
 
 
 async def contested(here: Town, *linked: str) -> str:
-    """One hour: EMIAS has given it to Anna, the portal to Boris. Returns the id of his visit."""
+    """Book one slot for Anna in EMIAS and for Boris in the portal. Return the ID of Boris's visit."""
     for number in (ANNA, BORIS):
         example = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
         person = {"policy_number": number, "snils": None, "last_name": "Анна" if number == ANNA else "Борис"}
@@ -28,59 +28,62 @@ async def contested(here: Town, *linked: str) -> str:
     await here.settles()
     await here.links(*linked)
     here.emias.put("visit", visit(E, ANNA))
-    his = here.gosuslugi.put("visit", visit(G, BORIS))
+    boris_ref = here.gosuslugi.put("visit", visit(G, BORIS))
 
     def taken(doc: dict[str, Any]) -> bool:
-        return doc["Номер полиса"] == ANNA and here.gosuslugi.doc("visit", his)["Статус записи"] == "Записан"
+        return (
+            doc["Номер полиса"] == ANNA
+            and here.gosuslugi.doc("visit", boris_ref)["Статус записи"] == "Записан"
+        )
 
     here.gosuslugi.refuses("visit", "slot_taken", "Это время уже занято", taken)
     here.emias.refuses("visit", "SIM_SLOT_TAKEN", "Это время уже занято")
     await here.engine.poll_once()
-    return his
+    return boris_ref
 
 
-def hers(here: Town) -> list[str]:
+def anna_statuses(here: Town) -> list[str]:
     docs = [here.gosuslugi.doc("visit", ref) for ref in here.gosuslugi.refs("visit")]
     return [doc["Статус записи"] for doc in docs if doc["Номер полиса"] == ANNA]
 
 
 @pytest.mark.parametrize("minutes", [1, 20])
-async def test_hour_is_had_once_its_holder_is_rejected(tmp_path: Path, minutes: int) -> None:
-    """EMIAS is away for so long, so that it cannot say whose the hour is."""
+async def test_slot_is_acquired_once_its_holder_is_rejected(tmp_path: Path, minutes: int) -> None:
+    """EMIAS is unavailable for `minutes`, so it cannot decide who gets the slot."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
-        his = await contested(here, ANNA, BORIS)
+        boris_ref = await contested(here, ANNA, BORIS)
         await pass_minutes(here, clock, G, minutes)
-        assert hers(here) == []
+        assert anna_statuses(here) == []
         assert (await here.states("visit")).get("refused", 0) == (minutes > 10)
         await pass_minutes(here, clock, E, 1)
         while await here.engine.deliverers[G]._run_once():
             pass
-        assert here.gosuslugi.doc("visit", his)["Статус записи"] == "Отклонена"
-        assert hers(here) == ["Записан"]
+        assert here.gosuslugi.doc("visit", boris_ref)["Статус записи"] == "Отклонена"
+        assert anna_statuses(here) == ["Записан"]
         assert await here.states("visit") == {"level": 2}
 
 
-async def test_hour_is_had_once_a_stranger_cancels(tmp_path: Path) -> None:
-    """Of a visit without consent no body is kept; that it is over is heard all the same."""
+async def test_slot_is_acquired_once_unlinked_patient_cancels(tmp_path: Path) -> None:
+    """No body is stored for a visit without consent, but its cancellation is still detected."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
-        his = await contested(here, ANNA)
+        boris_ref = await contested(here, ANNA)
         await pass_minutes(here, clock, G, 20)
         assert await here.states("visit") == {"refused": 1, "no_consent": 1}
-        here.gosuslugi.edit("visit", his, **{"Статус записи": "Отменена"})
+        here.gosuslugi.edit("visit", boris_ref, **{"Статус записи": "Отменена"})
         await here.engine.poll_once()
         while await here.engine.deliverers[G]._run_once():
             pass
-        assert hers(here) == ["Записан"]
+        assert anna_statuses(here) == ["Записан"]
         assert await here.states("visit") == {"level": 1, "no_consent": 1}
 
 
-async def test_hour_given_up_during_the_last_try_is_had(tmp_path: Path) -> None:
-    """The refusal is on its way back when we hear that the hour is free."""
+async def test_slot_freed_during_last_attempt_is_acquired(tmp_path: Path) -> None:
+    """The slot is reported as free while the rejection is still in flight."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
-        his = await contested(here, ANNA)
+        boris_ref = await contested(here, ANNA)
         deliverer, send = here.engine.deliverers[G], here.gosuslugi.write
         while await deliverer._run_once():
             pass
@@ -92,37 +95,36 @@ async def test_hour_given_up_during_the_last_try_is_had(tmp_path: Path) -> None:
             try:
                 return await send(asked)
             finally:
-                here.gosuslugi.edit("visit", his, **{"Статус записи": "Отменена"})
+                here.gosuslugi.edit("visit", boris_ref, **{"Статус записи": "Отменена"})
                 here.gosuslugi.write = send  # type: ignore[method-assign]
                 await here.engine.pollers[G].poll_once("visit")
 
         here.gosuslugi.write = write  # type: ignore[method-assign]
         await pass_minutes(here, clock, G, 2)
-        assert hers(here) == ["Записан"]
+        assert anna_statuses(here) == ["Записан"]
 
 
-async def test_hour_booked_again_is_another_visit(tmp_path: Path) -> None:
-    """Called off, and booked once more for the same patient:
-    of that we hear before we hear that the first is over.
-    """
+async def test_rebooked_slot_is_a_separate_visit(tmp_path: Path) -> None:
+    """A patient cancels and books the same slot again. The new booking arrives before the cancellation."""
     async with town(tmp_path) as here:
         await anna_arrives(here)
         first = here.emias.put("visit", visit(E, ANNA))
         await here.settles()
         here.emias.edit("visit", first, status="CANCELLED")
-        again = await here.emias.read("visit", here.emias.put("visit", visit(E, ANNA)))
-        assert again is not None
-        heard = [here.context.map_observation(again)]
-        await here.database.write(lambda tx: ingest_mapped(tx, here.context, heard, act=WEBHOOK))
+        rebooked = await here.emias.read("visit", here.emias.put("visit", visit(E, ANNA)))
+        assert rebooked is not None
+        mapped = [here.context.map_observation(rebooked)]
+        await here.database.write(lambda tx: ingest_mapped(tx, here.context, mapped, act=WEBHOOK))
         assert await here.states("visit") == {"level": 1, "ambiguous": 1}
         await here.settles()
         assert await here.states("visit") == {"level": 2}
-        assert sorted(hers(here)) == ["Записан", "Отменена"]
+        assert sorted(anna_statuses(here)) == ["Записан", "Отменена"]
 
 
-async def test_hour_of_a_create_that_made_nothing_is_free(tmp_path: Path) -> None:
-    """Booked and removed at the portal while EMIAS was silent;
-    another visit of the patient moved to that hour.
+async def test_slot_of_unapplied_create_is_free(tmp_path: Path) -> None:
+    """A visit is booked and deleted in the portal while EMIAS is not responding.
+
+    Another visit of the same patient moves to that slot.
     """
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
@@ -132,10 +134,10 @@ async def test_hour_of_a_create_that_made_nothing_is_free(tmp_path: Path) -> Non
         await here.settles()
         write = here.emias.write
 
-        async def silent(_: Write) -> Any:
+        async def no_response(_: Write) -> Any:
             raise lost(E, "no answer")
 
-        here.emias.write = silent  # type: ignore[method-assign]
+        here.emias.write = no_response  # type: ignore[method-assign]
         removed = here.gosuslugi.put("visit", visit(G, ANNA))
         await here.engine.poll_once()
         await here.engine.deliverers[E]._commit_and_dispatch()
@@ -150,20 +152,18 @@ async def test_hour_of_a_create_that_made_nothing_is_free(tmp_path: Path) -> Non
         assert await here.states("visit") == {"level": 1}
 
 
-async def test_hour_of_a_removed_visit_is_free(tmp_path: Path) -> None:
-    """Booked at both while neither answered;
-    one visit moved to the hour of the other, which was then deleted.
-    """
+async def test_slot_of_deleted_visit_is_free(tmp_path: Path) -> None:
+    """Neither system responds. One visit moves to the slot of another, which is then deleted."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         await anna_arrives(here)
         sends = {side: system.write for side, system in here.systems.items()}
 
-        async def silent(_: Write) -> Any:
+        async def no_response(_: Write) -> Any:
             raise lost(E, "no answer")
 
         for system in here.systems.values():
-            system.write = silent  # type: ignore[method-assign]
+            system.write = no_response  # type: ignore[method-assign]
         wanted = visit(E, ANNA)
         stays = here.emias.put("visit", wanted | {"startTime": "2031-05-05T08:00:00+03:00"})
         removed = here.gosuslugi.put("visit", visit(G, ANNA))
@@ -182,16 +182,16 @@ async def test_hour_of_a_removed_visit_is_free(tmp_path: Path) -> None:
             await pass_minutes(here, clock, E, 5)
             await pass_minutes(here, clock, G, 5)
         assert await here.states("visit") == {"level": 1}
-        assert hers(here) == ["Записан"]
+        assert anna_statuses(here) == ["Записан"]
 
 
-async def test_tries_lost_on_the_way_are_no_refusals(tmp_path: Path) -> None:
-    """Nine answers were lost before the first refusal: it is waited for as long as any other."""
+async def test_lost_attempts_do_not_count_as_rejections(tmp_path: Path) -> None:
+    """Nine lost responses before the first rejection do not shorten the wait."""
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
-        his = await contested(here, ANNA, BORIS)
+        boris_ref = await contested(here, ANNA, BORIS)
         await here.database.write(lambda tx: tx.execute("UPDATE delivery SET attempts = 9").rowcount)
         while await here.engine.deliverers[G]._run_once():
             pass
         assert (await here.states("visit")).get("refused") is None
-        assert his
+        assert boris_ref

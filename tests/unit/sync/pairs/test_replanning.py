@@ -1,4 +1,4 @@
-"""What follows from a pair's two sides: its state, its deliveries, and what becomes of pairs with one key."""
+"""Replanning a pair: its state, its deliveries and the handling of pairs with the same key."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ ANNA, BORIS = "7756410834123459", "7752410895000045"
 
 @pytest.fixture(scope="module")
 def state(tmp_path_factory: pytest.TempPathFactory) -> Iterator[sqlite3.Connection]:
-    """One state for all: what a test does to it is taken back."""
+    """Yield a database shared by all tests. Each test's changes are rolled back."""
     path: Path = tmp_path_factory.mktemp("replanning") / "state.db"
     path.write_bytes(empty_state())
     with closing(sqlite3.connect(path, isolation_level=None)) as connection:
@@ -42,7 +42,7 @@ def state(tmp_path_factory: pytest.TempPathFactory) -> Iterator[sqlite3.Connecti
 
 @pytest.fixture
 def work(state: sqlite3.Connection) -> Iterator[UnitOfWork]:
-    """Anna has linked her policy, Boris has not."""
+    """Yield a unit of work in which Anna's policy is linked and Boris's is not."""
     state.execute("BEGIN")
     context = Context(dict(mappings()), Cipher(MASTER), HandClock())
     links.add(state, context.cipher, at=0.0, account="anna", policy_number=ANNA, consent={}, consent_hash="")
@@ -56,9 +56,9 @@ def example(kind: str, **changes: Any) -> Fields:
 
 
 def here(ref: str, fields: Fields | None, **more: Any) -> SideState:
-    """A side that shows a record, level unless `settled` says otherwise."""
-    usual = {"ref": ref, "version": 1, "presence": Presence.HERE, "now": fields, "packed_doc": packed({})}
-    return SideState(**usual | {"settled": fields} | more)
+    """Return a side with a record whose baseline is `fields`, unless `settled` overrides it."""
+    defaults = {"ref": ref, "version": 1, "presence": Presence.HERE, "now": fields, "packed_doc": packed({})}
+    return SideState(**defaults | {"settled": fields} | more)
 
 
 def sent(op: Any = "create", **source: Any) -> Sent:
@@ -66,7 +66,7 @@ def sent(op: Any = "create", **source: Any) -> Sent:
 
 
 def pair(work: UnitOfWork, kind: str, *, plan: bool = True, **sides: Any) -> PairRow:
-    """A pair with these sides and words, planned."""
+    """Create a pair with the given attributes and, by default, plan it."""
     row = work.new_pair(kind)
     for name, value in sides.items():
         setattr(row.pair, name, value)
@@ -85,7 +85,7 @@ def behind(work: UnitOfWork, row: PairRow) -> list[Side]:
 
 
 # ---------------------------------------------------------------- deliveries
-def test_a_side_that_is_behind_has_a_delivery_until_it_is_level(work: UnitOfWork) -> None:
+def test_outdated_side_has_delivery_until_in_sync(work: UnitOfWork) -> None:
     row = level(work)
     assert (row.state, row.behind, behind(work, row)) == (PairState.LEVEL, "", [])
     row.pair.emias.now = example("policy", phone="+79990000001")
@@ -96,8 +96,8 @@ def test_a_side_that_is_behind_has_a_delivery_until_it_is_level(work: UnitOfWork
     assert (row.state, row.behind, behind(work, row)) == (PairState.LEVEL, "", [])
 
 
-def test_a_request_under_way_keeps_its_delivery(work: UnitOfWork) -> None:
-    """Also one whose answer is missing, though both sides agree."""
+def test_request_in_flight_retains_its_delivery(work: UnitOfWork) -> None:
+    """An unconfirmed write also retains its delivery, even if both sides agree."""
     row = level(work)
     row.pair.gosuslugi.sent = sent("put")
     replan(work, row)
@@ -117,7 +117,7 @@ def test_a_request_under_way_keeps_its_delivery(work: UnitOfWork) -> None:
         (DeliveryState.WAITING, WaitReason.PARENT, DeliveryState.WAITING),
     ],
 )
-def test_a_change_ends_the_wait_for_a_signature(
+def test_change_ends_wait_for_signature(
     work: UnitOfWork, before: DeliveryState, reason: WaitReason, after: DeliveryState
 ) -> None:
     row = level(work)
@@ -130,7 +130,7 @@ def test_a_change_ends_the_wait_for_a_signature(
     assert delivery.state == after
 
 
-def test_a_document_that_nobody_needs_any_more_waits_for_nothing(work: UnitOfWork) -> None:
+def test_obsolete_document_stops_waiting_for_signature(work: UnitOfWork) -> None:
     row = level(work)
     row.pair.emias.now = example("policy", phone="+79990000001")
     replan(work, row)
@@ -142,15 +142,15 @@ def test_a_document_that_nobody_needs_any_more_waits_for_nothing(work: UnitOfWor
     assert behind(work, row) == []
 
 
-def test_a_field_that_is_shown_again_is_taken_back(work: UnitOfWork) -> None:
+def test_field_returned_again_is_no_longer_marked_missing(work: UnitOfWork) -> None:
     row = level(work)
     row.pair.emias.unshown = ("phone",)
     replan(work, row)
     assert row.pair.emias.unshown == ()
 
 
-# ---------------------------------------------------------------- the end
-def test_a_pair_without_records_is_closed_for_good(work: UnitOfWork) -> None:
+# ---------------------------------------------------------------- closing
+def test_pair_without_records_is_closed_permanently(work: UnitOfWork) -> None:
     row = level(work)
     row.pair.emias.now = example("policy", last_name="Другая", birth_date="1990-01-01")
     row.pair.gosuslugi.now = example("policy", last_name="Третья", birth_date="1991-01-01")
@@ -170,8 +170,8 @@ def test_a_pair_without_records_is_closed_for_good(work: UnitOfWork) -> None:
     assert (row.state, behind(work, row)) == (PairState.CLOSED, [])
 
 
-def test_a_reassigned_pair_that_both_sides_show_goes_on(work: UnitOfWork) -> None:
-    """A person wants the record to stay with this patient. Other holds do not end by that."""
+def test_reassigned_pair_with_both_records_resumes(work: UnitOfWork) -> None:
+    """An operator chose to leave the record with this patient. Other holds do not end this way."""
     fields = example("visit")
     kept = pair(work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.REASSIGNED)
     assert (kept.pair.hold, kept.state) == (None, PairState.LEVEL)
@@ -180,12 +180,12 @@ def test_a_reassigned_pair_that_both_sides_show_goes_on(work: UnitOfWork) -> Non
     assert (held.pair.hold, held.state) == (Hold.SURPLUS, PairState.AMBIGUOUS)
     fields = example("visit", starts_at="2026-12-03T09:00:00+03:00")
     given_up = SideState(presence=Presence.GONE)
-    former = pair(work, "visit", gosuslugi=here("g", fields), emias=given_up, hold=Hold.REASSIGNED)
-    assert former.pair.hold == Hold.REASSIGNED
+    previous = pair(work, "visit", gosuslugi=here("g", fields), emias=given_up, hold=Hold.REASSIGNED)
+    assert previous.pair.hold == Hold.REASSIGNED
 
 
-def test_a_copy_removed_at_the_receiving_side_is_made_again(work: UnitOfWork) -> None:
-    """Unless a write there is unanswered, or the ruling side has lost it, too."""
+def test_copy_deleted_on_receiving_side_is_recreated(work: UnitOfWork) -> None:
+    """It is not recreated if a write is unconfirmed or the authoritative record is also deleted."""
     fields = example("result")
 
     def result(there: SideState, source: SideState, number: str) -> PairRow:
@@ -196,8 +196,8 @@ def test_a_copy_removed_at_the_receiving_side_is_made_again(work: UnitOfWork) ->
 
     gone = result(SideState(presence=Presence.GONE), here("e", fields), "1")
     assert (gone.pair.gosuslugi.incarnation, behind(work, gone)) == (1, [G])
-    unanswered = result(SideState(presence=Presence.GONE, sent=sent("put")), here("e2", fields), "2")
-    assert unanswered.pair.gosuslugi.incarnation == 0
+    unconfirmed = result(SideState(presence=Presence.GONE, sent=sent("put")), here("e2", fields), "2")
+    assert unconfirmed.pair.gosuslugi.incarnation == 0
     over = result(SideState(presence=Presence.GONE), SideState(presence=Presence.GONE), "3")
     assert (over.pair.gosuslugi.incarnation, over.state) == (0, PairState.CLOSED)
     assert level(work, "result").pair.gosuslugi.incarnation == 0
@@ -206,8 +206,8 @@ def test_a_copy_removed_at_the_receiving_side_is_made_again(work: UnitOfWork) ->
     assert row.pair.gosuslugi.incarnation == 0
 
 
-# ---------------------------------------------------------------- whose record it is
-def test_nothing_is_kept_or_carried_without_a_link(work: UnitOfWork) -> None:
+# ---------------------------------------------------------------- the record's patient
+def test_nothing_is_stored_or_sent_without_link(work: UnitOfWork) -> None:
     row = pair(work, "visit", emias=here("e", example("visit", policy_number=BORIS)))
     assert (row.state, behind(work, row), row.pair.emias.now) == (PairState.NO_CONSENT, [], None)
     linked = pair(work, "visit", emias=here("e2", example("visit", policy_number=ANNA)))
@@ -217,15 +217,15 @@ def test_nothing_is_kept_or_carried_without_a_link(work: UnitOfWork) -> None:
     assert (asked.state, behind(work, asked)) == (PairState.BEHIND, [G])
     at = "2026-12-04T09:00:00+03:00"
     sides = (example("visit", policy_number=BORIS, starts_at=at, comment=text) for text in ("a", "b"))
-    unlike = pair(
+    differing = pair(
         work, "visit", gosuslugi=here("g5", next(sides)), emias=here("e5", next(sides)), unsure=["comment"]
     )
-    assert not work.open_conflicts.get(unlike.pair.id)
+    assert not work.open_conflicts.get(differing.pair.id)
     policy = pair(work, "policy", emias=here("e4", example("policy", policy_number=BORIS)))
     assert policy.pair.emias.now is not None
 
 
-def test_a_copy_given_to_a_wrong_patient_goes_without_a_link_too(work: UnitOfWork) -> None:
+def test_copy_for_wrong_patient_is_deleted_without_link(work: UnitOfWork) -> None:
     fields = example("result", policy_number=BORIS)
     row = pair(
         work,
@@ -237,7 +237,7 @@ def test_a_copy_given_to_a_wrong_patient_goes_without_a_link_too(work: UnitOfWor
     assert (row.state, behind(work, row)) == (PairState.NO_CONSENT, [G])
 
 
-def test_a_record_that_shows_another_patient_is_held(work: UnitOfWork) -> None:
+def test_record_with_other_patient_is_quarantined(work: UnitOfWork) -> None:
     row = level(work, "visit")
     patient = row.patient_index
     row.pair.emias.now = example("visit", policy_number=BORIS)
@@ -247,20 +247,18 @@ def test_a_record_that_shows_another_patient_is_held(work: UnitOfWork) -> None:
 
 
 @pytest.mark.parametrize(("hold", "follows"), [(None, True), (Hold.IDENTITY, False)])
-def test_a_policy_is_known_by_its_former_number_too(
-    work: UnitOfWork, hold: Hold | None, follows: bool
-) -> None:
-    """Unless it is held: then it may be somebody else's."""
+def test_policy_is_also_known_by_previous_number(work: UnitOfWork, hold: Hold | None, follows: bool) -> None:
+    """A held policy is excluded because it may belong to another person."""
     row = level(work)
-    former, row.pair.hold = row.patient_index, hold
+    previous, row.pair.hold = row.patient_index, hold
     replan(work, row)
     assert work._previous_policy_numbers == []
     row.pair.emias.now = row.pair.gosuslugi.now = example("policy", policy_number=BORIS)
     replan(work, row)
-    assert work._previous_policy_numbers == ([(former, row.pair.id)] if follows else [])
+    assert work._previous_policy_numbers == ([(previous, row.pair.id)] if follows else [])
 
 
-def test_only_a_policy_leads_from_a_former_number(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_policies_record_previous_numbers(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(work, "same_patient", lambda *_: True)
     row = level(work, "visit")
     row.pair.emias.now = row.pair.gosuslugi.now = example("visit", policy_number=BORIS)
@@ -268,7 +266,7 @@ def test_only_a_policy_leads_from_a_former_number(work: UnitOfWork, monkeypatch:
     assert (row.pair.hold, work._previous_policy_numbers) == (None, [])
 
 
-def test_only_a_whole_key_of_a_pair_that_goes_on_is_live(work: UnitOfWork) -> None:
+def test_only_complete_key_of_active_pair_is_live(work: UnitOfWork) -> None:
     fields = example("policy", policy_number=BORIS)
     assert level(work).key_live
     held = pair(work, "policy", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.SURPLUS)
@@ -276,8 +274,8 @@ def test_only_a_whole_key_of_a_pair_that_goes_on_is_live(work: UnitOfWork) -> No
     assert not level(work, "visit", starts_at=None).key_live
 
 
-def test_a_record_is_known_by_what_emias_shows_first(work: UnitOfWork) -> None:
-    """Then by Gosuslugi, then by the whole of a create that is on its way."""
+def test_identifying_fields_prefer_emias(work: UnitOfWork) -> None:
+    """The fallbacks are the Gosuslugi record, then all source fields of a pending create."""
     one = Pair(id=1, kind="policy", gosuslugi=here("g", {"a": 1}), emias=here("e", {"a": 2}))
     assert identifying_fields(one) == {"a": 2}
     one.emias.now = None
@@ -288,7 +286,7 @@ def test_a_record_is_known_by_what_emias_shows_first(work: UnitOfWork) -> None:
     assert identifying_fields(one) == {"a": 4}
 
 
-def test_a_free_hour_is_forgotten_once_it_has_passed(work: UnitOfWork) -> None:
+def test_slot_expires_at_its_end_time(work: UnitOfWork) -> None:
     row = pair(work, "slot", emias=here("e", example("slot", ends_at="2026-12-01T09:12:00+03:00")))
     assert row.expires_at == 1796105520.0
     odd = pair(work, "slot", emias=here("e2", example("slot", schedule_id="2", ends_at="soon")))
@@ -296,7 +294,7 @@ def test_a_free_hour_is_forgotten_once_it_has_passed(work: UnitOfWork) -> None:
     assert pair(work, "slot", emias=here("e3", None)).expires_at is None
 
 
-# ---------------------------------------------------------------- pairs that meet under one key
+# ---------------------------------------------------------------- pairs with the same key
 def half(work: UnitOfWork, side: Side, kind: str = "policy", *, plan: bool = True, **changes: Any) -> PairRow:
     return pair(
         work, kind, plan=plan, **{side.value: here(f"{side}-half", example(kind, **changes), settled=None)}
@@ -314,8 +312,8 @@ def test_two_halves_become_one_pair(work: UnitOfWork) -> None:
     assert work.alias("policy", E, "emias-half") == (one.pair.id, None)
 
 
-def test_two_whole_pairs_wait_for_a_person(work: UnitOfWork) -> None:
-    """What was not sent yet is not sent; what is unanswered stays on the books."""
+def test_two_complete_pairs_require_review(work: UnitOfWork) -> None:
+    """Unsent deliveries are canceled, and those with an unconfirmed write remain."""
     one, other = level(work), level(work, policy_number=BORIS)
     one.pair.emias.now = example("policy", phone="+79990000001")
     replan(work, one)
@@ -330,23 +328,23 @@ def test_two_whole_pairs_wait_for_a_person(work: UnitOfWork) -> None:
     assert (behind(work, one), behind(work, other)) == ([], [E])
 
 
-def test_a_half_with_a_request_under_way_takes_the_other_in(work: UnitOfWork) -> None:
-    """It cannot move itself before its answer is there."""
+def test_half_with_pending_request_takes_over_the_other(work: UnitOfWork) -> None:
+    """A half cannot move to another pair before its response arrives."""
     one, other = half(work, E), half(work, G, plan=False)
     other.pair.gosuslugi.sent = sent("put")
     replan(work, other)
     assert (one.pair.closed, other.pair.closed, other.pair.emias.ref) == (True, False, "emias-half")
 
 
-def test_a_half_that_is_held_takes_nobody_in(work: UnitOfWork) -> None:
+def test_held_half_is_not_merged(work: UnitOfWork) -> None:
     held = half(work, G)
     held_for_key(work, held)
     newcomer = half(work, E)
     assert (held.pair.closed, held.pair.hold, newcomer.pair.closed) == (False, Hold.DUPLICATE, False)
 
 
-def test_a_key_is_shared_with_those_who_have_given_it_up(work: UnitOfWork) -> None:
-    """A held pair claims none, and a cancelled visit has left its hour."""
+def test_released_key_can_be_reused(work: UnitOfWork) -> None:
+    """A held pair claims no key, and a canceled visit has released its slot."""
     held, other = level(work), level(work, policy_number=BORIS)
     held.pair.hold = Hold.SURPLUS
     other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
@@ -360,7 +358,7 @@ def test_a_key_is_shared_with_those_who_have_given_it_up(work: UnitOfWork) -> No
 
 
 @pytest.mark.parametrize(("marks", "never"), [((E, E), 1), ((E, G), 0), ((E, None), 0), ((None, None), 0)])
-def test_the_same_record_made_twice_is_counted(work: UnitOfWork, marks: Any, never: int) -> None:
+def test_record_created_twice_is_counted_as_never_event(work: UnitOfWork, marks: Any, never: int) -> None:
     work.tx.execute("INSERT INTO trial VALUES ('policy', 1, 0, '', '', '', '', 0, 0, 0, 0, 0, NULL)")
     rows = [level(work), level(work, policy_number=BORIS)]
     for row, side in zip(rows, marks, strict=True):
@@ -389,7 +387,7 @@ def test_the_same_record_made_twice_is_counted(work: UnitOfWork, marks: Any, nev
         ("another person", False),
     ],
 )
-def test_only_a_lone_record_moves_to_the_pair_that_lacks_it(work: UnitOfWork, what: str, joins: bool) -> None:
+def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, what: str, joins: bool) -> None:
     one, other = half(work, E, plan=False), half(work, G, plan=False)
     mine, across, free, there = one.pair.emias, one.pair.gosuslugi, other.pair.emias, other.pair.gosuslugi
     but = None
@@ -424,19 +422,19 @@ def test_only_a_lone_record_moves_to_the_pair_that_lacks_it(work: UnitOfWork, wh
 
 
 def test_only_people_are_compared(work: UnitOfWork) -> None:
-    """Two halves of a visit are one by their key, whatever else they show."""
+    """Two halves of a visit match by key, regardless of their other fields."""
     one = half(work, E, "visit", plan=False, comment="a")
     assert merge_halves(work, one, half(work, G, "visit", plan=False, comment="b"))
 
 
-# ---------------------------------------------------------------- held for a key, and let go
+# ---------------------------------------------------------------- duplicate key holds
 def held_for_key(work: UnitOfWork, *rows: PairRow) -> None:
     for row in rows:
         row.pair.hold, row.key_live = Hold.DUPLICATE, False
 
 
-def test_halves_that_were_held_are_joined_once_a_create_has_made_nothing(work: UnitOfWork) -> None:
-    """Where another record claims the key as well, a person has to look."""
+def test_held_halves_are_merged_after_unapplied_create(work: UnitOfWork) -> None:
+    """If a third record also claims the key, review is required."""
     one, other = half(work, G, plan=False), half(work, E, plan=False)
     for row in (one, other):
         work.index_key(
@@ -457,7 +455,7 @@ def test_halves_that_were_held_are_joined_once_a_create_has_made_nothing(work: U
     assert [row.pair.hold for row in (one, other) if not row.pair.closed] == [None]
 
 
-def test_whole_pairs_with_one_key_stay_held(work: UnitOfWork) -> None:
+def test_complete_pairs_with_same_key_stay_held(work: UnitOfWork) -> None:
     one, other = level(work), level(work, policy_number=BORIS)
     other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
     replan(work, other)
@@ -466,7 +464,7 @@ def test_whole_pairs_with_one_key_stay_held(work: UnitOfWork) -> None:
         assert (row.pair.hold, row.state) == (Hold.DUPLICATE, PairState.AMBIGUOUS)
 
 
-def test_a_pair_goes_on_once_its_rival_has_given_the_key_up(work: UnitOfWork) -> None:
+def test_pair_resumes_once_competitor_releases_key(work: UnitOfWork) -> None:
     visits = [
         level(work, "visit", status="booked"),
         level(work, "visit", starts_at="2026-12-03T09:00:00+03:00"),
@@ -482,7 +480,7 @@ def test_a_pair_goes_on_once_its_rival_has_given_the_key_up(work: UnitOfWork) ->
     assert [row.pair.hold for row in visits] == [None, None]
 
 
-def test_a_pair_waits_as_long_as_a_held_rival_has_the_key(work: UnitOfWork) -> None:
+def test_pair_waits_while_held_competitor_has_key(work: UnitOfWork) -> None:
     one, other = level(work), level(work, policy_number=BORIS)
     held_for_key(work, one)
     other.pair.hold = Hold.SURPLUS
@@ -513,7 +511,7 @@ CANCELLED = example("visit", status="cancelled")
     ids=["one has nothing", "other has nothing", "a create is under way", "both booked", "one is cancelled",
          "perhaps halves", "one was deleted"],
 )  # fmt: skip
-def test_who_may_have_the_same_record_is_a_rival(
+def test_pair_with_possibly_same_record_is_a_competitor(
     work: UnitOfWork, one: dict[str, Any], other: dict[str, Any], rivals: bool
 ) -> None:
     rows = [pair(work, "visit", plan=False, **sides) for sides in (one, other)]
@@ -522,7 +520,7 @@ def test_who_may_have_the_same_record_is_a_rival(
     assert _competing_pairs(work, rows[0]) == (rows[1:] if rivals else [])
 
 
-def test_other_holds_are_none_of_a_keys_business(work: UnitOfWork) -> None:
+def test_releasing_key_does_not_end_other_holds(work: UnitOfWork) -> None:
     row = level(work)
     row.pair.hold = Hold.SURPLUS
     assert row.key_index is not None
@@ -530,7 +528,7 @@ def test_other_holds_are_none_of_a_keys_business(work: UnitOfWork) -> None:
     assert row.pair.hold == Hold.SURPLUS
 
 
-# ---------------------------------------------------------------- how a pair stands
+# ---------------------------------------------------------------- pair state
 BAD = (Problem("phone", "format", "text"),)
 
 
@@ -551,7 +549,7 @@ BAD = (Problem("phone", "format", "text"),)
          PairState.CONFLICT),
     ],
 )  # fmt: skip
-def test_a_pair_shows_the_most_serious_of_its_states(
+def test_pair_reports_most_severe_state(
     work: UnitOfWork, kind: str, change: dict[str, Any], expected: PairState
 ) -> None:
     row = level(work, kind)
@@ -565,17 +563,17 @@ def test_a_pair_shows_the_most_serious_of_its_states(
     assert row.state == expected
 
 
-def test_a_record_that_the_other_side_has_refused_is_level(work: UnitOfWork) -> None:
+def test_visit_with_rejected_status_is_in_sync(work: UnitOfWork) -> None:
     rejected = pair(work, "visit", gosuslugi=here("g", example("visit", status="rejected")))
     assert rejected.state == PairState.LEVEL
 
 
-def test_a_record_of_a_side_that_only_receives_is_foreign(work: UnitOfWork) -> None:
+def test_record_only_on_receiving_side_is_foreign(work: UnitOfWork) -> None:
     assert half(work, G, "result").state == PairState.FOREIGN
 
 
-def test_a_conflict_is_open_as_long_as_it_is_one(work: UnitOfWork) -> None:
-    """And asked anew where a newer version has changed it."""
+def test_conflict_stays_open_while_values_differ(work: UnitOfWork) -> None:
+    """The conflict is updated if a newer version changes it."""
     row = level(work)
     row.pair.unsure = ["phone"]
     row.pair.emias.now = example("policy", phone="+79990000001")
@@ -584,7 +582,7 @@ def test_a_conflict_is_open_as_long_as_it_is_one(work: UnitOfWork) -> None:
     assert work.open_conflicts[row.pair.id]["phone"] == (1, 1)
     found = work._new_conflicts[row.pair.id, "phone"]
     replan(work, row)
-    assert work._new_conflicts[row.pair.id, "phone"] is found, "the same question is not asked twice"
+    assert work._new_conflicts[row.pair.id, "phone"] is found, "a conflict is not opened twice"
     row.pair.emias.version = 2
     replan(work, row)
     assert work.open_conflicts[row.pair.id]["phone"] == (1, 2)

@@ -112,7 +112,7 @@ async def test_visits_that_swap_times_reach_gosuslugi(
     assert (deletes(here, "visit"), await here.states("visit")) == ([1, 0], {"level": len(patients)})
 
 
-async def test_a_chain_of_moves_deletes_nothing(here: Town) -> None:
+async def test_chain_of_moves_deletes_nothing(here: Town) -> None:
     first, second = (here.emias.put("visit", visit(E, *entry)) for entry in ((ANNA, 9), (BORIS, 10)))
     await run(here, 2)
     here.emias.put("visit", visit(E, ANNA, 10), first)
@@ -136,7 +136,7 @@ async def test_results_that_swap_numbers_reach_gosuslugi(here: Town, second_pati
 
 
 @pytest.mark.parametrize("tombstone_first", [True, False])
-async def test_a_result_entered_again_moves_to_the_right_patient(here: Town, tombstone_first: bool) -> None:
+async def test_reentered_result_moves_to_correct_patient(here: Town, tombstone_first: bool) -> None:
     mistaken = here.emias.put("result", result(ANNA, "lab"))
     await run(here, 2)
     here.emias.remove("result", mistaken)
@@ -149,9 +149,7 @@ async def test_a_result_entered_again_moves_to_the_right_patient(here: Town, tom
 
 
 @pytest.mark.parametrize(("take", "status"), [(E, "booked"), (G, "cancelled")])
-async def test_a_cancellation_that_the_clinic_takes_back_is_a_conflict(
-    here: Town, take: Any, status: str
-) -> None:
+async def test_cancellation_reversed_by_clinic_is_a_conflict(here: Town, take: Any, status: str) -> None:
     ref = here.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
     await run(here, 2)
     here.emias.put("visit", visit(E, ANNA, 9), ref)
@@ -164,7 +162,7 @@ async def test_a_cancellation_that_the_clinic_takes_back_is_a_conflict(
 
 
 @pytest.mark.parametrize("status", ["cancelled", "fulfilled", "booked"])
-async def test_a_visit_after_a_rejected_one_is_a_second_visit(here: Town, status: str) -> None:
+async def test_visit_after_rejected_visit_is_separate(here: Town, status: str) -> None:
     here.emias.refuses("visit", "SIM_SLOT_TAKEN", times=1)
     here.gosuslugi.put("visit", visit(G, ANNA, 9))
     await run(here, 2)
@@ -178,7 +176,7 @@ async def test_a_visit_after_a_rejected_one_is_a_second_visit(here: Town, status
 
 
 @pytest.mark.parametrize("evidence", ["pair", "conflict"])
-async def test_the_end_of_a_field_hold_keeps_an_operators_decision(here: Town, evidence: str) -> None:
+async def test_end_of_field_hold_preserves_operator_decision(here: Town, evidence: str) -> None:
     person = {"policy_number": "7756410834100001", "snils": "20000000220", "last_name": "Горина"}
     here.gosuslugi.put("policy", document("policy", G, **person, patronymic="Чужовна"))
     here.emias.put("policy", document("policy", E, **person, patronymic=None))

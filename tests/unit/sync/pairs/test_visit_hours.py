@@ -1,4 +1,4 @@
-"""Which hours are free again, and which slots have to be read again, step by step over a real state."""
+"""Which time slots become free and which must be read again, stepped manually on a real database."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ TAKEN = Refused("MM-SYS-REFUSED", "нет", "no", said="TAKEN", reason="", means
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Flavour())
-    yield one
-    one.close()
+    item = Bench(tmp_path, Flavour())
+    yield item
+    item.close()
 
 
 def visit(bench: Bench, side: Side, ref: str, version: int = 1, **fields: Any) -> Observation:
-    """A visit as a system shows it; all of one bench are with the same doctor at the same hour."""
+    """Return a visit observation. All visits of one bench have the same doctor and time."""
     first = bench.people.fresh("visit", NUMBER) | {"schedule_id": "sch-1"}
     known = bench.__dict__.setdefault("visit_fields", first)
     doc = bench.people.document("visit", side, known | fields)
@@ -46,12 +46,12 @@ def claimed(bench: Bench, side: Side) -> list[Request]:
     return bench.database.do(lambda tx: claim(tx, bench.context, side, 5)).requests
 
 
-def refused(bench: Bench, flight: Request, error: Refused = TAKEN) -> None:
+def reject(bench: Bench, flight: Request, error: Refused = TAKEN) -> None:
     outcome = Outcome(flight=flight, what=SendResult.REFUSED, error=error)
     bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
-def answered(bench: Bench, flight: Request, ref: str = "made") -> None:
+def confirm(bench: Bench, flight: Request, ref: str = "made") -> None:
     seen = Observation(
         side=flight.side,
         kind="visit",
@@ -69,9 +69,9 @@ def deliveries(bench: Bench, pair: int = 2) -> list[tuple[str, str, int]]:
     return [tuple(row) for row in bench.database.look(lambda tx: tx.execute(query, (pair,)).fetchall())]
 
 
-# ---------------------------------------------------------------- hours
+# ---------------------------------------------------------------- contested times
 def contested(bench: Bench, patient: str = OTHER) -> Request:
-    """Pair 1 has the hour at Gosuslugi; pair 2 is about to be made there."""
+    """Give pair 1 the slot in Gosuslugi and return the create request of pair 2 for the same slot."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "h", policy_number=patient))
     bench.hears(visit(bench, E, "b"))
@@ -89,11 +89,11 @@ def contested(bench: Bench, patient: str = OTHER) -> Request:
         (None, True),
     ],
 )
-def test_hour_is_free_once_its_holder_has_left_it(
+def test_slot_is_free_once_its_holder_leaves(
     bench: Bench, patient: str, change: dict[str, str] | None, free: bool
 ) -> None:
-    """Of an unlinked patient's visit only a cancellation tells which hour it had."""
-    refused(bench, contested(bench, patient))
+    """For an unlinked patient's visit, only a cancellation reveals which slot it had."""
+    reject(bench, contested(bench, patient))
     assert deliveries(bench) == [("waiting", "slot", 1)]
     later = visit(bench, G, "h", 2, policy_number=patient, **(change or {}))
     bench.hears(later if change else msgspec.structs.replace(later, doc=None))
@@ -101,35 +101,35 @@ def test_hour_is_free_once_its_holder_has_left_it(
     assert deliveries(bench) == [("due", "slot", 0) if free and known else ("waiting", "slot", 1)]
 
 
-def test_end_of_a_visit_that_was_over_frees_nothing(bench: Bench) -> None:
-    """Somebody else has the hour since."""
+def test_deleting_ended_visit_frees_nothing(bench: Bench) -> None:
+    """Another visit has taken the slot since."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "old", policy_number=STRANGER))
     ended = visit(bench, G, "h", policy_number=OTHER, status="cancelled")
     bench.hears(ended)
     bench.hears(visit(bench, E, "b"))
-    refused(bench, next(flight for flight in claimed(bench, G) if flight.pair == 3))
+    reject(bench, next(flight for flight in claimed(bench, G) if flight.pair == 3))
     bench.hears(msgspec.structs.replace(ended, version=2, doc=None))
     assert deliveries(bench, 3) == [("waiting", "slot", 1)]
 
 
-def test_hour_is_free_once_our_cancellation_has_arrived(bench: Bench) -> None:
-    """Its answer says so; no list has to be read first."""
+def test_slot_is_free_once_cancellation_is_confirmed(bench: Bench) -> None:
+    """The response is sufficient, without polling."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "h", policy_number=OTHER))
     bench.hears(visit(bench, E, "c", policy_number=OTHER))
     bench.hears(visit(bench, E, "b"))
-    refused(bench, *claimed(bench, G))
+    reject(bench, *claimed(bench, G))
     bench.hears(visit(bench, E, "c", 2, policy_number=OTHER, status="cancelled"))
     (flight,) = claimed(bench, G)
-    answered(bench, flight, "h")
+    confirm(bench, flight, "h")
     assert deliveries(bench) == [("due", "slot", 0)]
 
 
 @pytest.mark.parametrize("on_the_wire", [False, True])
-def test_tries_begin_anew_once_the_hour_is_free(bench: Bench, on_the_wire: bool) -> None:
-    """rule: one-request-at-a-time. A request on its way may be refused for what was true a moment ago."""
-    refused(bench, contested(bench))
+def test_attempts_are_reset_once_slot_is_free(bench: Bench, on_the_wire: bool) -> None:
+    """A request in flight may still be rejected for the earlier state (rule: one-request-at-a-time)."""
+    reject(bench, contested(bench))
     if on_the_wire:
         bench.clock.at += 60.0
         claimed(bench, G)
@@ -137,8 +137,8 @@ def test_tries_begin_anew_once_the_hour_is_free(bench: Bench, on_the_wire: bool)
     assert deliveries(bench) == [("in_flight" if on_the_wire else "due", "slot", 0)]
 
 
-def test_wait_for_something_else_is_not_ended_by_a_free_hour(bench: Bench) -> None:
-    refused(bench, contested(bench))
+def test_free_slot_does_not_end_unrelated_wait(bench: Bench) -> None:
+    reject(bench, contested(bench))
     bench.database.do(lambda tx: tx.execute("UPDATE delivery SET reason = 'MM-SYS-LOST'"))
     bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
     assert deliveries(bench) == [("waiting", "MM-SYS-LOST", 1)]
@@ -153,25 +153,25 @@ def refused_by(tx: Transaction, bench: Bench, side: Side) -> None:
 
 
 @pytest.mark.parametrize(("by", "state"), [(G, "behind"), (E, "refused")])
-def test_only_what_that_system_has_refused_is_tried_again(bench: Bench, by: Side, state: str) -> None:
+def test_only_rejection_by_same_system_is_retried(bench: Bench, by: Side, state: str) -> None:
     flight = contested(bench)
     bench.database.do(lambda tx: tx.execute("UPDATE delivery SET attempts = 8, reason = 'slot'"))
-    refused(bench, flight)
+    reject(bench, flight)
     assert (bench.rows()[1].state, deliveries(bench)) == ("refused", [])
     bench.database.do(lambda tx: refused_by(tx, bench, by))
     bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
     assert bench.rows()[1].state == state
 
 
-def test_visit_that_has_ended_does_not_want_its_hour_any_more(bench: Bench) -> None:
-    refused(bench, contested(bench))
+def test_ended_visit_stops_waiting_for_slot(bench: Bench) -> None:
+    reject(bench, contested(bench))
     bench.hears(msgspec.structs.replace(visit(bench, E, "b", 2), doc=None))
     bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
     assert deliveries(bench) == []
 
 
-def test_visit_booked_again_goes_on_once_the_first_is_over(bench: Bench) -> None:
-    """Of the new one we hear first. Both are of one patient."""
+def test_rebooked_visit_resumes_once_first_is_canceled(bench: Bench) -> None:
+    """Both visits belong to one patient, and the new one is received first."""
     bench.hears(visit(bench, E, "1"))
     bench.hears(visit(bench, E, "2"))
     assert [row.pair.hold for row in bench.rows()] == [None, "duplicate"]
@@ -181,21 +181,19 @@ def test_visit_booked_again_goes_on_once_the_first_is_over(bench: Bench) -> None
 
 @pytest.mark.parametrize("unreadable", [False, True])
 @pytest.mark.parametrize("moved", ["1", "2"])
-def test_visit_booked_again_goes_on_once_one_of_the_two_has_moved(
-    bench: Bench, moved: str, unreadable: bool
-) -> None:
-    """It may have shown something that nobody understands on the way."""
+def test_rebooked_visit_resumes_once_either_has_moved(bench: Bench, moved: str, unreadable: bool) -> None:
+    """An intermediate version of the moved visit may be invalid."""
     for ref in ("1", "2"):
         bench.hears(visit(bench, E, ref))
     if unreadable:
-        unfit = visit(bench, E, moved, 2)
-        bench.hears(msgspec.structs.replace(unfit, doc={**(unfit.doc or {}), "status": "?"}))
+        invalid = visit(bench, E, moved, 2)
+        bench.hears(msgspec.structs.replace(invalid, doc={**(invalid.doc or {}), "status": "?"}))
     bench.hears(visit(bench, E, moved, 3, **bench.people.hour()))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
 
 
-def test_visit_goes_on_once_the_create_that_had_its_hour_has_made_nothing(bench: Bench) -> None:
-    """Booked and removed at Gosuslugi while EMIAS was silent; another visit has moved to that hour."""
+def test_visit_resumes_once_competing_create_is_found_unapplied(bench: Bench) -> None:
+    """A visit is booked and deleted in Gosuslugi with no response from EMIAS. Another moves to its slot."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "a"))
     (flight,) = claimed(bench, E)
@@ -208,38 +206,38 @@ def test_visit_goes_on_once_the_create_that_had_its_hour_has_made_nothing(bench:
     assert [(row.pair.emias.ref, row.pair.hold) for row in bench.rows()] == [("1", None)]
 
 
-def test_visit_that_was_answered_with_a_cancelled_one_waits_for_a_person(bench: Bench) -> None:
-    """A system that does not book an hour twice would answer so for ever."""
+def test_create_returning_canceled_visit_requires_review(bench: Bench) -> None:
+    """A system that never books a slot twice would return the same record on every retry."""
     bench.sees_all("visit")
     for side, ref in ((G, "h"), (E, "1")):
         bench.hears(visit(bench, side, ref, status="cancelled"))
     bench.hears(visit(bench, E, "2"))
     (flight,) = claimed(bench, G)
-    answered(bench, flight, "h")
+    confirm(bench, flight, "h")
     assert (bench.rows()[1].pair.hold, deliveries(bench)) == ("duplicate", [])
 
 
-def test_cancelled_visit_that_shows_no_hour_frees_none(bench: Bench) -> None:
-    refused(bench, contested(bench))
-    unfit = visit(bench, G, "new", status="cancelled")
-    bench.hears(msgspec.structs.replace(unfit, doc={**(unfit.doc or {}), "Начало приёма": None}))
+def test_canceled_visit_without_time_frees_no_slot(bench: Bench) -> None:
+    reject(bench, contested(bench))
+    invalid = visit(bench, G, "new", status="cancelled")
+    bench.hears(msgspec.structs.replace(invalid, doc={**(invalid.doc or {}), "Начало приёма": None}))
     assert deliveries(bench) == [("waiting", "slot", 1)]
 
 
-def test_removal_that_is_refused_for_the_hour_waits_for_none(bench: Bench) -> None:
-    """There is no visit any more that wants one. It is tried again all the same."""
+def test_delete_rejected_as_slot_taken_is_retried(bench: Bench) -> None:
+    """No visit needs the slot any longer, but the delete is still retried."""
     bench.hears(visit(bench, G, "h"))
     bench.hears(visit(bench, E, "b"))
     bench.hears(msgspec.structs.replace(visit(bench, E, "b", 2), doc=None))
     (flight,) = claimed(bench, G)
-    refused(bench, flight)
+    reject(bench, flight)
     assert (flight.op, deliveries(bench, 1)) == ("delete", [("waiting", "slot", 1)])
 
 
 # ---------------------------------------------------------------- slots
 @pytest.fixture
 def slots(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> Bench:
-    """The registry shows one slot, free, at the hour of the visits."""
+    """Add the slot kind to the bench and clear the pending reads."""
     monkeypatch.setitem(bench.context.mappings, "slot", load_mappings()["slot"])
     bench.context.watch.to_read.clear()
     return bench
@@ -270,10 +268,10 @@ def is_read_again(bench: Bench) -> bool:
         (E, "cancelled", "busy", True),
         (E, "cancelled", "free", False),
         (E, "booked", "closed", False),
-        (G, "booked", "free", False),  # that is no booking yet
+        (G, "booked", "free", False),  # not booked in EMIAS yet
     ],
 )
-def test_slot_that_disagrees_with_a_visit_is_read_again(
+def test_slot_inconsistent_with_visit_is_read_again(
     slots: Bench, side: Side, status: str, known: str, again: bool
 ) -> None:
     slot(slots, known)
@@ -281,12 +279,12 @@ def test_slot_that_disagrees_with_a_visit_is_read_again(
     assert is_read_again(slots) is again
 
 
-def test_visit_outside_the_grid_has_no_slot(slots: Bench) -> None:
-    """One page may show visits of both sorts."""
+def test_visit_outside_schedule_has_no_slot(slots: Bench) -> None:
+    """One page may contain visits with and without a schedule."""
     slot(slots, "free")
     page = [
-        slots.context.map_observation(one)
-        for one in (
+        slots.context.map_observation(item)
+        for item in (
             visit(slots, E, "v"),
             visit(slots, E, "w", schedule_id=None, **slots.people.hour()),
             visit(slots, E, "x", schedule_id=None, status="cancelled", **slots.people.hour()),
@@ -296,7 +294,7 @@ def test_visit_outside_the_grid_has_no_slot(slots: Bench) -> None:
     assert is_read_again(slots)
 
 
-def test_slot_that_waits_to_be_read_waits_on(slots: Bench) -> None:
+def test_slot_stays_marked_for_reading(slots: Bench) -> None:
     slot(slots, "free")
     slots.hears(visit(slots, E, "v"))
     slots.hears(visit(slots, E, "v", 2, status="cancelled"))
@@ -304,7 +302,7 @@ def test_slot_that_waits_to_be_read_waits_on(slots: Bench) -> None:
 
 
 @pytest.mark.parametrize("end", ["moved", "deleted"])
-def test_slot_that_a_visit_has_left_is_read_again(slots: Bench, end: str) -> None:
+def test_vacated_slot_is_read_again(slots: Bench, end: str) -> None:
     slots.hears(visit(slots, E, "v"))
     slot(slots, "busy")
     later = visit(slots, E, "v", 2, **slots.people.hour())
@@ -313,17 +311,17 @@ def test_slot_that_a_visit_has_left_is_read_again(slots: Bench, end: str) -> Non
 
 
 @pytest.mark.parametrize("side", list(Side))
-def test_slot_that_we_have_booked_is_read_again(slots: Bench, side: Side) -> None:
-    """Only the registry has slots of its own."""
+def test_slot_booked_by_medmost_is_read_again(slots: Bench, side: Side) -> None:
+    """Only EMIAS maintains its own slots."""
     slots.sees_all("visit")
     slots.hears(visit(slots, side.other, "v"))
     slot(slots, "busy" if side is G else "free")
     (flight,) = [flight for flight in claimed(slots, side) if flight.kind == "visit"]
-    answered(slots, flight)
+    confirm(slots, flight)
     assert is_read_again(slots) is (side is E)
 
 
-def test_slot_that_is_gone_is_not_read(slots: Bench) -> None:
+def test_deleted_slot_is_not_read(slots: Bench) -> None:
     slot(slots, "free")
     slots.hears(Observation(side=E, kind="slot", ref="s", version=2, doc=None))
     slots.hears(visit(slots, E, "v"))

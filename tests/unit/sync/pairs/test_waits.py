@@ -1,4 +1,4 @@
-"""What a delivery waits for, and for how long: the records that it names, and a system that fails."""
+"""What a delivery waits for and for how long: referenced records, and a failing system."""
 
 from __future__ import annotations
 
@@ -19,37 +19,35 @@ from unit.sync.pairs.test_replanning import E, G, half, here, level, pair, state
 __all__ = ["state", "work"]  # fixtures
 
 
-# ---------------------------------------------------------------- the records that it names
-def test_a_visit_waits_for_its_policy_to_be_there(work: UnitOfWork) -> None:
+# ---------------------------------------------------------------- referenced records
+def test_visit_waits_for_its_policy(work: UnitOfWork) -> None:
     visit = half(work, E, "visit", organization_oid=None, schedule_id=None)
-    assert pending_parent(work, visit, G) is None, "nobody knows the policy"
+    assert pending_parent(work, visit, G) is None, "the policy is unknown"
     policy = half(work, E)
     assert pending_parent(work, visit, G) == policy.pair.id
     policy.pair.gosuslugi.presence = Presence.HERE
     assert pending_parent(work, visit, G) is None
 
 
-def test_an_organization_waits_for_its_head_and_not_for_itself(work: UnitOfWork) -> None:
+def test_organization_does_not_wait_for_itself(work: UnitOfWork) -> None:
     own = half(work, E, "organization", oid="1.2", parent_oid="1.2")
     assert pending_parent(work, own, G) is None
 
 
-def test_a_kind_that_is_not_carried_is_not_waited_for(
-    work: UnitOfWork, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_unsynchronized_kind_is_not_waited_for(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
     visit, policy = half(work, E, "visit", organization_oid=None, schedule_id=None), half(work, E)
     assert pending_parent(work, visit, G) == policy.pair.id
-    monkeypatch.delitem(work.context.mappings, "policy")  # type: ignore[attr-defined]  # it is a dict here
+    monkeypatch.delitem(work.context.mappings, "policy")  # type: ignore[attr-defined]  # a dict here
     assert pending_parent(work, visit, G) is None
 
 
-def test_what_cannot_be_read_names_nobody(work: UnitOfWork) -> None:
+def test_unread_record_has_no_parent(work: UnitOfWork) -> None:
     visit = pair(work, "visit", emias=here("e", None))
     assert pending_parent(work, visit, G) is None
 
 
 def waiting_for(work: UnitOfWork, parent: PairRow) -> Delivery:
-    """The delivery of a result to Gosuslugi that waits for this pair, as the state has it."""
+    """Store and return a result's delivery to Gosuslugi that waits for `parent`."""
     child = half(work, E, "result")
     delivery = work.delivery(child.pair.id, G)
     assert delivery is not None
@@ -74,7 +72,7 @@ def states(work: UnitOfWork) -> list[str]:
     ],
 )
 @pytest.mark.parametrize("many", [False, True])
-def test_children_go_on_once_their_parent_is_there(
+def test_children_resume_once_parent_exists(
     work: UnitOfWork,
     monkeypatch: pytest.MonkeyPatch,
     kind: str,
@@ -83,7 +81,7 @@ def test_children_go_on_once_their_parent_is_there(
     wakes: bool,
     many: bool,
 ) -> None:
-    """Or once a record has left a wrong patient: the right one's copy may come."""
+    """They also resume once the wrong patient's copy is deleted, so the correct copy can be created."""
     monkeypatch.setattr(waits, "PRECHECK_THRESHOLD", 0 if many else 50)
     parent = pair(work, kind, plan=False)
     waiting_for(work, parent)
@@ -94,20 +92,20 @@ def test_children_go_on_once_their_parent_is_there(
     assert (states(work), work.owed) == ((["due"], {G}) if wakes else (["waiting"], set()))
 
 
-def test_of_many_changes_nobody_is_looked_for_where_nobody_waits(
+def test_large_batch_skips_release_if_nothing_is_waiting(
     work: UnitOfWork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    asked: list[str] = []
-    monkeypatch.setattr(deliveries, "release_waiting", lambda _, side, __: asked.append(side) or [])
+    released_sides: list[str] = []
+    monkeypatch.setattr(deliveries, "release_waiting", lambda _, side, __: released_sides.append(side) or [])
     level(work)
     release_children(work)
-    assert asked == [G, E]
+    assert released_sides == [G, E]
     monkeypatch.setattr(waits, "PRECHECK_THRESHOLD", 0)
     release_children(work)
-    assert asked == [G, E]
+    assert released_sides == [G, E]
 
 
-# ---------------------------------------------------------------- how long
+# ---------------------------------------------------------------- wait duration
 def behind(work: UnitOfWork) -> tuple[PairRow, Delivery]:
     row = half(work, E)
     delivery = work.delivery(row.pair.id, G)
@@ -115,7 +113,7 @@ def behind(work: UnitOfWork) -> tuple[PairRow, Delivery]:
     return row, delivery
 
 
-def test_after_three_days_a_person_has_to_look(work: UnitOfWork) -> None:
+def test_delivery_is_dead_lettered_after_three_days(work: UnitOfWork) -> None:
     row, delivery = behind(work)
     delivery.first_at = work.now - waits.DEAD_LETTER_AFTER_SECONDS
     wait(work, row, delivery, 5.0, WaitReason.UNREACHABLE)
@@ -128,14 +126,14 @@ def test_after_three_days_a_person_has_to_look(work: UnitOfWork) -> None:
     )
 
 
-def test_the_same_trouble_waits_twice_as_long_each_time(work: UnitOfWork) -> None:
-    """Another one begins anew, and so often is enough."""
+def test_repeated_failure_doubles_delay(work: UnitOfWork) -> None:
+    """A different reason resets the backoff, and the number of attempts is limited."""
     row, delivery = behind(work)
-    waited: list[Any] = []
+    delays: list[Any] = []
     for reason in (WaitReason.PARENT, WaitReason.PARENT, WaitReason.PARENT, WaitReason.HOUR):
         delivery.attempts += 1
-        goes_on = wait_with_backoff(work, row, delivery, reason, 3)
-        waited.append(delivery.not_before - work.now if goes_on else None)
-    assert waited == [0.5, 1.0, None, 0.5]
+        will_retry = wait_with_backoff(work, row, delivery, reason, 3)
+        delays.append(delivery.not_before - work.now if will_retry else None)
+    assert delays == [0.5, 1.0, None, 0.5]
     assert wait_with_backoff(work, row, delivery, WaitReason.HOUR, 3, least=60.0)
     assert delivery.not_before == work.now + 60.0

@@ -44,11 +44,11 @@ class Wire(AiohttpTransport):
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         self.calls += 1
-        answer = await super().__call__(request)
+        response = await super().__call__(request)
         if request.method == self.loses and not request.url.endswith("/_search"):
             self.loses = ""
             raise NoAnswer("lost on its way back", arrived=True)
-        return answer
+        return response
 
 
 class FhirEnd:
@@ -77,8 +77,8 @@ class FhirEnd:
         """The number of policy writes that were not made through an adapter."""
 
     async def open(self) -> None:
-        answer = await self._make("policy")
-        self._since = answer["entry"][0]["response"]["lastModified"]
+        response = await self._make("policy")
+        self._since = response["entry"][0]["response"]["lastModified"]
         self._acts = EACH
 
     async def close(self) -> None:
@@ -134,8 +134,8 @@ class FhirEnd:
         """Return the ref, version and method of every write since `open`."""
         rows: list[Doc] = []
         while len(rows) % MOST_ROWS == 0:
-            asked = f"_since={quote(self._since)}&_count={MOST_ROWS}&_offset={len(rows)}"
-            page = await self._call("GET", f"{RESOURCES[kind]}/_history?{asked}")
+            query = f"_since={quote(self._since)}&_count={MOST_ROWS}&_offset={len(rows)}"
+            page = await self._call("GET", f"{RESOURCES[kind]}/_history?{query}")
             if not page.get("entry"):
                 break
             rows += page["entry"]
@@ -198,9 +198,9 @@ class FhirEnd:
     async def _call(self, method: str, path: str, body: Doc | None = None) -> Doc:
         async with self._session.request(
             method, URL(f"{self._url}/{path}".rstrip("/"), encoded=True), json=body
-        ) as answer:
-            assert answer.status < 300, await answer.text()
-            return dict(await answer.json(content_type=None))
+        ) as response:
+            assert response.status < 300, await response.text()
+            return dict(await response.json(content_type=None))
 
 
 @asynccontextmanager

@@ -152,9 +152,11 @@ class Line:
 
     def twice(self) -> list[str]:
         """Return the refs written more than once, plus "none" for each record that was never written."""
-        written = Counter(one.ref for one in self.here.systems[SIDE].written(KIND))
-        made = len(self.here.emias.refs(KIND))
-        return [ref for ref, times in written.items() if times != 1] + ["none"] * (made - len(written))
+        written = Counter(effect.ref for effect in self.here.systems[SIDE].written(KIND))
+        expected_count = len(self.here.emias.refs(KIND))
+        return [ref for ref, times in written.items() if times != 1] + ["none"] * (
+            expected_count - len(written)
+        )
 
     # Broker failures.
     async def wiped(self) -> None: ...
@@ -292,7 +294,8 @@ class KafkaLine(Line):
             except GroupCoordinatorNotAvailableError:  # the broker has just started, so nothing is committed
                 committed = {}
         return sum(
-            end - (committed[place].offset if place in committed else 0) for place, end in ends.items()
+            end - (committed[partition].offset if partition in committed else 0)
+            for partition, end in ends.items()
         )
 
     def full(self) -> Queue:
@@ -344,10 +347,10 @@ LINES = {"embedded": Line, "rabbitmq": RabbitLine, "kafka": KafkaLine}
 @asynccontextmanager
 async def line(name: str, folder: Path) -> AsyncIterator[Line]:
     clock = Shifted()
-    async with town(folder, clock=clock) as here:
-        one = LINES[name](here, clock)
+    async with town(folder, clock=clock) as env:
+        harness = LINES[name](env, clock)
         try:
-            yield one
+            yield harness
         finally:
-            if one.queue is not None:
-                await one.queue.close()
+            if harness.queue is not None:
+                await harness.queue.close()

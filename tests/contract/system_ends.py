@@ -89,7 +89,7 @@ class End:
             | {"collections": COLLECTIONS}
             | changes
         )
-        made: System
+        connector: System
         if self.side is Side.GOSUSLUGI:
             own = {
                 "api_key": keys.gosuslugi_api_key,
@@ -98,7 +98,7 @@ class End:
                 "key": keys.gosuslugi_key,
                 "certificate": keys.gosuslugi_certificate,
             }
-            made = connect_gosuslugi(
+            connector = connect_gosuslugi(
                 msgspec.convert(own | shared, GosuslugiSettings), self.vault, clock, known=known
             )
         else:
@@ -108,9 +108,9 @@ class End:
                 "api_key": keys.emias_api_key,
                 "webhook_secret": keys.emias_webhook,
             }
-            made = connect_emias(msgspec.convert(own | shared, EmiasSettings), self.vault, clock)
-        self.adapters.append(made)
-        return made
+            connector = connect_emias(msgspec.convert(own | shared, EmiasSettings), self.vault, clock)
+        self.adapters.append(connector)
+        return connector
 
     async def export(self, collection: str = "policies") -> dict[str, Doc]:
         rows = await self._lines(f"/stand/export/{collection}")
@@ -136,13 +136,13 @@ class End:
     ) -> Doc:
         """Write to the system as one of its users."""
         path = f"/stand/act/{collection}" + (f"/{ref}" if ref else "")
-        async with self.session.request(method, self.address + path, json=body) as answer:
-            assert answer.status < 300, await answer.text()
-            return orjson.loads(await answer.read())
+        async with self.session.request(method, self.address + path, json=body) as response:
+            assert response.status < 300, await response.text()
+            return orjson.loads(await response.read())
 
     async def faults(self, *rules: Doc) -> None:
-        async with self.session.put(self.address + "/stand/faults", json={"rules": list(rules)}) as answer:
-            assert answer.status == 200, await answer.text()
+        async with self.session.put(self.address + "/stand/faults", json={"rules": list(rules)}) as response:
+            assert response.status == 200, await response.text()
 
     async def loses_answer(self, method: str) -> None:
         """Let the next request with this method take effect, but drop its response."""
@@ -160,23 +160,25 @@ class End:
 
     async def calls_to(self, path: str) -> int:
         """Return the number of requests so far whose path starts with `path`."""
-        async with self.session.get(self.address + "/stand/calls") as answer:
-            rows = orjson.loads(await answer.read())["calls"]
+        async with self.session.get(self.address + "/stand/calls") as response:
+            rows = orjson.loads(await response.read())["calls"]
         return sum(row["count"] for row in rows if row["path"].startswith(path))
 
     async def tokens(self, life: int | None = None) -> list[Any]:
         """Return the tokens issued so far. If set, `life` is the lifetime of new tokens in seconds."""
         url = self.address + "/stand/tokens"
-        made = self.session.get(url) if life is None else self.session.put(url, json={"life_seconds": life})
-        async with made as answer:
-            assert answer.status == 200, await answer.text()
-            return orjson.loads(await answer.read())["issued"]
+        request = (
+            self.session.get(url) if life is None else self.session.put(url, json={"life_seconds": life})
+        )
+        async with request as response:
+            assert response.status == 200, await response.text()
+            return orjson.loads(await response.read())["issued"]
 
     async def shift_clock(self, seconds: float) -> None:
         async with self.session.post(
             self.address + "/stand/clock", json={"shift_seconds": seconds}
-        ) as answer:
-            assert answer.status == 200, await answer.text()
+        ) as response:
+            assert response.status == 200, await response.text()
 
     async def some_policy(self) -> Observation:
         """Return a policy that was not seeded as conflicting, invalid or foreign."""
@@ -206,9 +208,9 @@ class End:
         return {NUMBER[self.side]: doc[NUMBER[self.side]]}
 
     async def _lines(self, path: str) -> list[Doc]:
-        async with self.session.get(self.address + path) as answer:
-            assert answer.status == 200, await answer.text()
-            return [orjson.loads(line) for line in (await answer.read()).splitlines() if line]
+        async with self.session.get(self.address + path) as response:
+            assert response.status == 200, await response.text()
+            return [orjson.loads(line) for line in (await response.read()).splitlines() if line]
 
 
 def change(end: Any, policy: Observation, digits: int, *, key: str = "k1") -> Write:
@@ -236,8 +238,10 @@ async def running(
     side: Side, world: Callable[[], World] | None = None, **settings: Any
 ) -> AsyncIterator[End]:
     """Run one simulated system on a free port, with 40 patients unless `world` is passed."""
-    given = world or (lambda: build_world(40, 7, TODAY))
-    stand = Stand(Settings(ports={"gosuslugi": 0, "emias": 0}, only=side.value, world=given, **settings))
+    world_factory = world or (lambda: build_world(40, 7, TODAY))
+    stand = Stand(
+        Settings(ports={"gosuslugi": 0, "emias": 0}, only=side.value, world=world_factory, **settings)
+    )
     await stand.start()
     try:
         async with aiohttp.ClientSession() as session:
@@ -253,14 +257,16 @@ async def running(
 
 async def read_all(pages: AsyncIterator[Page]) -> tuple[dict[str, int], Page]:
     """Return the latest version of each listed record, and the last page."""
-    seen: dict[str, int] = {}
+    latest_versions: dict[str, int] = {}
     last: Page | None = None
     async for page in pages:
-        for one in page.observations:
-            seen[one.ref] = max(one.version, seen.get(one.ref, -1))
+        for observation in page.observations:
+            latest_versions[observation.ref] = max(
+                observation.version, latest_versions.get(observation.ref, -1)
+            )
         last = page
     assert last is not None
-    return seen, last
+    return latest_versions, last
 
 
 def connected(folder: Path, text: str, end: Transport, **settings: Any) -> DescribedSystem:
@@ -272,5 +278,5 @@ def connected(folder: Path, text: str, end: Transport, **settings: Any) -> Descr
     file = load_system(folder / "system.yaml")
     empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
     usual = {"base_url": "http://127.0.0.1:9", "environment": "stand", "collections": file.collections}
-    whole = msgspec.convert({**empty, **usual, **settings}, EmiasSettings)
-    return connect_emias(whole, MemoryVault(), MachineClock(), end, system=file)
+    full_settings = msgspec.convert({**empty, **usual, **settings}, EmiasSettings)
+    return connect_emias(full_settings, MemoryVault(), MachineClock(), end, system=file)

@@ -16,8 +16,8 @@ BULK = {Side.GOSUSLUGI: "/api/exchange/v1/policies/batch", Side.EMIAS: "/api/v1/
 
 @pytest.fixture(params=list(Side))
 async def end(request: pytest.FixtureRequest) -> AsyncIterator[End]:
-    async with running(request.param) as one:
-        yield one
+    async with running(request.param) as harness:
+        yield harness
 
 
 async def together(system, *writes):
@@ -28,22 +28,24 @@ async def together(system, *writes):
 async def test_each_write_in_bulk_request_has_own_result(end: End) -> None:
     policy, system = await end.some_policy(), end.adapter()
     wrong, _ = end.spoilt(end.copy_of(policy, 502))
-    spoilt = [msgspec.structs.replace(creation(end, policy, 502, key=key), doc=wrong) for key in ("c2", "c3")]
-    changed, stale, made, refused = await together(
+    invalid_writes = [
+        msgspec.structs.replace(creation(end, policy, 502, key=key), doc=wrong) for key in ("c2", "c3")
+    ]
+    changed, stale, created, refused = await together(
         system,
         change(end, policy, 7654321),
         change(end, policy, 1111111, key="k2"),
         creation(end, policy, 501),
-        spoilt[0],
+        invalid_writes[0],
     )
     assert (changed.ref, changed.version) == (policy.ref, policy.version + 1)
     assert changed.doc == end.with_phone(changed.doc, 7654321)
     assert isinstance(stale, Stale)
-    assert made.origin == "mm-501"
+    assert created.origin == "mm-501"
     assert isinstance(refused, Refused)
-    assert refused.said == await refusal_of(end, spoilt[1])
+    assert refused.said == await refusal_of(end, invalid_writes[1])
     assert await end.calls_to(BULK[end.side]) == 1
-    assert [one["key"] for one in await end.effects()] == ["k1", "c1"]
+    assert [effect["key"] for effect in await end.effects()] == ["k1", "c1"]
 
 
 async def refusal_of(end: End, write: Write) -> str:
@@ -64,9 +66,9 @@ async def test_creates_retried_after_lost_bulk_response_are_not_duplicated(end: 
     writes = [creation(end, policy, number, key=f"c{number}") for number in (501, 502, 503)]
     await end.faults({"method": "POST", "effect": "answer-lost", "count": 1})
     lost = await together(system, *writes)
-    assert all(isinstance(one, Transient) and one.arrived for one in lost)
+    assert all(isinstance(outcome, Transient) and outcome.arrived for outcome in lost)
     again = [await system.write(write) for write in writes]
-    assert [one.origin for one in again] == ["mm-501", "mm-502", "mm-503"]
+    assert [observation.origin for observation in again] == ["mm-501", "mm-502", "mm-503"]
     assert len(await end.effects()) == len(writes)
 
 
@@ -75,9 +77,9 @@ async def test_unfinished_bulk_writes_count_as_possibly_arrived(end: End) -> Non
     await end.faults({"effect": "bulk-partial", "done": 0.5})
     writes = [creation(end, policy, number, key=f"c{number}") for number in range(501, 505)]
     answers = await together(system, *writes)
-    undone = [one for one in answers if isinstance(one, Transient)]
+    undone = [outcome for outcome in answers if isinstance(outcome, Transient)]
     assert len(undone) == len(await end.effects()) == 2
-    assert all(one.arrived for one in undone)
+    assert all(outcome.arrived for outcome in undone)
 
 
 async def test_writes_are_sent_individually_if_bulk_is_unsupported(end: End) -> None:
@@ -85,7 +87,9 @@ async def test_writes_are_sent_individually_if_bulk_is_unsupported(end: End) -> 
     await end.faults({"path": BULK[end.side], "effect": "status", "code": 404})
     for first in (501, 601):
         writes = [creation(end, policy, number, key=f"c{number}") for number in (first, first + 1)]
-        assert [one.origin for one in await together(system, *writes)] == [one.origin for one in writes]
+        assert [observation.origin for observation in await together(system, *writes)] == [
+            sent_write.origin for sent_write in writes
+        ]
     assert await end.calls_to(BULK[end.side]) == 1
 
 
@@ -94,6 +98,8 @@ async def test_writes_are_sent_individually_after_bulk_failure(end: End) -> None
     policy, system = await end.some_policy(), end.adapter()
     await end.faults({"path": BULK[end.side], "effect": "status", "code": 500})
     lost = await together(system, creation(end, policy, 501), creation(end, policy, 502, key="c2"))
-    assert all(isinstance(one, Transient) for one in lost)
-    made = await together(system, creation(end, policy, 503, key="c3"), creation(end, policy, 504, key="c4"))
-    assert [one.origin for one in made] == ["mm-503", "mm-504"]
+    assert all(isinstance(outcome, Transient) for outcome in lost)
+    created = await together(
+        system, creation(end, policy, 503, key="c3"), creation(end, policy, 504, key="c4")
+    )
+    assert [observation.origin for observation in created] == ["mm-503", "mm-504"]

@@ -61,7 +61,7 @@ async def test_records_with_same_timestamp_are_all_read(page_size: int) -> None:
     server = FhirServer()
     refs = {server.put(PATIENT)["id"] for _ in range(450)}
     pages = [page async for page in connected(server, page_size).changes("policy", None)]
-    assert {seen.ref for page in pages for seen in page.observations} == refs
+    assert {observation.ref for page in pages for observation in page.observations} == refs
 
 
 async def test_repeated_create_makes_one_record_that_keeps_origin_id() -> None:
@@ -80,16 +80,16 @@ async def test_repeated_create_makes_one_record_that_keeps_origin_id() -> None:
 async def test_delete_checks_version_although_server_does_not() -> None:
     server = FhirServer()
     system = connected(server)
-    made = await system.write(creation())
-    assert isinstance(made, Observation)
-    await system.write(change(made, gender="male"))
+    created = await system.write(creation())
+    assert isinstance(created, Observation)
+    await system.write(change(created, gender="male"))
     with pytest.raises(Stale):
-        await system.delete("policy", made.ref, made.version, "d")
-    gone = await system.delete("policy", made.ref, 2, "d")
+        await system.delete("policy", created.ref, created.version, "d")
+    gone = await system.delete("policy", created.ref, 2, "d")
     assert (gone.gone, gone.version) == (True, 3)
-    assert await system.read("policy", made.ref) == gone
+    assert await system.read("policy", created.ref) == gone
     pages = [page async for page in system.changes("policy", None)]
-    assert [seen for page in pages for seen in page.observations] == [gone]
+    assert [observation for page in pages for observation in page.observations] == [gone]
 
 
 async def test_ignored_search_does_not_match_unrelated_record() -> None:
@@ -103,9 +103,9 @@ async def test_ignored_search_does_not_match_unrelated_record() -> None:
 async def test_create_without_body_follows_location_on_same_host_only() -> None:
     server = FhirServer()
     server.silent = True
-    made = await connected(server).write(creation())
-    assert isinstance(made, Observation)
-    assert made.origin == "mm-1"
+    created = await connected(server).write(creation())
+    assert isinstance(created, Observation)
+    assert created.origin == "mm-1"
     server.foreign = True
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
         await connected(server).write(creation("mm-2"))
@@ -121,12 +121,12 @@ async def test_patient_reference_resolves_to_policy_number() -> None:
     ]
     visit = server.put({"resourceType": "Appointment", "participant": actors})
     system = connected(server)
-    seen = await system.read("visit", visit["id"])
-    assert seen is not None
-    assert seen.doc is not None
-    actor = seen.doc["participant"][0]["actor"]
+    observation = await system.read("visit", visit["id"])
+    assert observation is not None
+    assert observation.doc is not None
+    actor = observation.doc["participant"][0]["actor"]
     assert (actor["type"], actor["identifier"]) == ("Patient", PATIENT["identifier"][0])
-    assert "identifier" not in seen.doc["participant"][1]["actor"]
+    assert "identifier" not in observation.doc["participant"][1]["actor"]
     assert server.hosts == {"127.0.0.1:1"}
 
 
@@ -134,11 +134,11 @@ async def test_delete_of_referenced_record_is_not_stale() -> None:
     """The server returns 409 in both cases. Treating this one as stale would retry forever."""
     server = FhirServer()
     system = connected(server)
-    made = await system.write(creation())
-    assert isinstance(made, Observation)
+    created = await system.write(creation())
+    assert isinstance(created, Observation)
     server.referenced = True
     with pytest.raises(Refused, match="MM-SYS-REFUSED"):
-        await system.delete("policy", made.ref, made.version, "d")
+        await system.delete("policy", created.ref, created.version, "d")
 
 
 async def test_search_before_retried_create_bypasses_cache() -> None:
@@ -146,9 +146,9 @@ async def test_search_before_retried_create_bypasses_cache() -> None:
     server = FhirServer()
     system = connected(server)
     assert await system.find("policy", origin="mm-1") == []
-    made = await system.write(creation())
-    assert await system.find("policy", origin="mm-1") == [made]
-    assert await system.find("policy", natural=PATIENT) == [made]
+    created = await system.write(creation())
+    assert await system.find("policy", origin="mm-1") == [created]
+    assert await system.find("policy", natural=PATIENT) == [created]
 
 
 async def test_informational_entries_are_not_records() -> None:
@@ -160,16 +160,18 @@ async def test_informational_entries_are_not_records() -> None:
 
 async def test_repeated_deletes_return_latest_version() -> None:
     server = FhirServer()
-    made = server.put(PATIENT)
+    created = server.put(PATIENT)
     for version in ("2", "5", "3"):
         row = {
-            "request": {"method": "DELETE", "url": f"Patient/{made['id']}"},
+            "request": {"method": "DELETE", "url": f"Patient/{created['id']}"},
             "response": {"etag": f'W/"{version}"'},
         }
         server.deleted.setdefault("Patient", []).append(row)
-    del server.records["Patient"][made["id"]]
+    del server.records["Patient"][created["id"]]
     pages = [page async for page in connected(server).changes("policy", None)]
-    assert [(seen.version, seen.gone) for page in pages for seen in page.observations] == [(5, True)]
+    assert [
+        (observation.version, observation.gone) for page in pages for observation in page.observations
+    ] == [(5, True)]
 
 
 async def test_first_poll_returns_all_deletes_despite_cached_count() -> None:
@@ -181,7 +183,9 @@ async def test_first_poll_returns_all_deletes_despite_cached_count() -> None:
     for ref in refs:
         await system.delete("policy", ref, 1, "d")
     pages = [page async for page in system.changes("policy", None)]
-    assert {seen.ref for page in pages for seen in page.observations if seen.gone} == refs
+    assert {
+        observation.ref for page in pages for observation in page.observations if observation.gone
+    } == refs
 
 
 async def test_server_without_policies_is_probed_with_supported_kind() -> None:
@@ -204,8 +208,8 @@ async def test_server_without_policies_is_probed_with_supported_kind() -> None:
 
 async def test_webhook_record_with_references_is_only_hint() -> None:
     server = FhirServer()
-    made = server.put(PATIENT)
-    assert connected(server).from_webhook("policy", made) is None
+    created = server.put(PATIENT)
+    assert connected(server).from_webhook("policy", created) is None
 
 
 async def test_shared_server_is_filtered_by_tag() -> None:

@@ -102,8 +102,8 @@ def link(after: int | None) -> dict[str, str]:
 )
 async def test_every_page_is_read(words: dict[str, Any], tell: Any) -> None:
     lister = Lister(tell)
-    seen, last = await read_all(connected(lister, **words).changes("policy", None))
-    assert len(seen) == len(RECORDS)
+    latest_versions, last = await read_all(connected(lister, **words).changes("policy", None))
+    assert len(latest_versions) == len(RECORDS)
     assert len(lister.asked) == 4
     assert set(last.cursor) == {"since"}
 
@@ -125,8 +125,8 @@ async def test_delete_during_unsorted_listing_skips_no_row() -> None:
 
     class Shifting(Lister):
         async def __call__(self, request: HttpRequest) -> HttpResponse:
-            asked = parse_qs(urlsplit(request.url).query)
-            start, size = int(asked["at"][0]), int(asked["size"][0])
+            query = parse_qs(urlsplit(request.url).query)
+            start, size = int(query["at"][0]), int(query["size"][0])
             if start == 2 and len(present) == len(RECORDS):
                 del present[0]
             rows = present[start : start + size]
@@ -135,8 +135,8 @@ async def test_delete_during_unsorted_listing_skips_no_row() -> None:
 
     words = {"ask": {"since": "{since}", "size": "{size}", "at": "{offset}"}, "items": "rows", "order": "any"}
     system = connected(Shifting(None), 2, **words, pages={"by": "border"})
-    seen, _ = await read_all(system.changes("policy", None))
-    assert set(seen) == {record["id"] for record in RECORDS}
+    latest_versions, _ = await read_all(system.changes("policy", None))
+    assert set(latest_versions) == {record["id"] for record in RECORDS}
 
 
 def test_items_can_be_response_root(tmp_path: Path) -> None:
@@ -163,8 +163,8 @@ async def test_next_poll_overlaps_start_of_previous_poll(pages: dict[str, Any]) 
     lister.date = "Wed, 23 Dec 2026 11:00:00 GMT"
     await read_all(system.changes("policy", last.cursor))
     since = parse_qs(urlsplit(lister.asked[0]).query)["since"][0]
-    began = datetime(2026, 12, 23, 10, tzinfo=UTC)
-    assert began - datetime.fromisoformat(since) == timedelta(seconds=120)
+    started_at = datetime(2026, 12, 23, 10, tzinfo=UTC)
+    assert started_at - datetime.fromisoformat(since) == timedelta(seconds=120)
 
 
 @pytest.mark.parametrize(("form", "zone"), [("time without zone", ""), ("time ISO", "+03:00")])
@@ -178,17 +178,17 @@ async def test_times_are_requested_in_system_format(form: str, zone: str, fracti
 
     class Comparing(Lister):
         async def __call__(self, request: HttpRequest) -> HttpResponse:
-            asked = parse_qs(urlsplit(request.url).query)
-            start, size = int(asked["at"][0]), int(asked["size"][0])
-            found = [row for row in rows if row["updatedAt"] >= asked.get("since", [""])[0]]
+            query = parse_qs(urlsplit(request.url).query)
+            start, size = int(query["at"][0]), int(query["size"][0])
+            found = [row for row in rows if row["updatedAt"] >= query.get("since", [""])[0]]
             headers = {"Content-Type": "application/json", "Date": DATE}
             return HttpResponse(200, headers, orjson.dumps({"rows": found[start : start + size]}))
 
     file = msgspec.to_builtins(shipped("emias"))
     file["login"] = {"by": "none"}
     file["record"]["changed"] = {"at": "updatedAt", "as": form}
-    asked = {"since": "{since}", "size": "{size}", "at": "{offset}"}
-    file["list"] = {"ask": asked, "items": "rows", "pages": {"by": "border"}}
+    query = {"since": "{since}", "size": "{size}", "at": "{offset}"}
+    file["list"] = {"ask": query, "items": "rows", "pages": {"by": "border"}}
     system = connected(Comparing(None), 4, file=file)
-    seen, _ = await read_all(system.changes("policy", None))
-    assert set(seen) == {row["id"] for row in rows}
+    latest_versions, _ = await read_all(system.changes("policy", None))
+    assert set(latest_versions) == {row["id"] for row in rows}

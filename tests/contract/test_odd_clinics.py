@@ -62,12 +62,12 @@ async def test_pagination_reads_every_record(name: str) -> None:
     numbers = [clinic.keep(n, {"lastName": str(n)}) for n in (1007, 1003, 1005, 1001, 1002, 1006, 1004)]
     async with serving(clinic) as address:
         system = joined(name, address, page_size=2, overlap=0)
-        seen, last = await read_all(system.changes("policy", None))
-        assert set(seen) == set(map(str, numbers))
+        latest_versions, last = await read_all(system.changes("policy", None))
+        assert set(latest_versions) == set(map(str, numbers))
         clinic.keep(1003, {"lastName": "changed"})
         clinic.delete(1005)
         later, _ = await read_all(system.changes("policy", last.cursor))
-        assert later["1003"] > seen["1003"]
+        assert later["1003"] > latest_versions["1003"]
         assert ("1005" in later) == (name != "journal")
         await system.close()
 
@@ -79,12 +79,14 @@ async def test_update_contains_only_changed_members() -> None:
         number = clinic.keep(
             1001, {"lastName": "Иванова", "insurer": {"code": "1", "name": "А"}, "ext": "mm-1"}
         )
-        seen = await system.read("policy", str(number))
-        assert seen is not None
-        assert seen.doc is not None
-        doc = {**seen.doc, "insurer": {"code": "2"}}
+        observation = await system.read("policy", str(number))
+        assert observation is not None
+        assert observation.doc is not None
+        doc = {**observation.doc, "insurer": {"code": "2"}}
         del doc["lastName"]
-        write = Write(kind="policy", ref="1001", doc=doc, base=seen.doc, expected=1, key="k", origin=None)
+        write = Write(
+            kind="policy", ref="1001", doc=doc, base=observation.doc, expected=1, key="k", origin=None
+        )
         clinic.rows[number]["phone"] = "+79100000000"  # a concurrent edit, same version
         changed = await system.write(write)
         with pytest.raises(Stale):
@@ -126,11 +128,13 @@ async def test_write_with_failed_read_back_counts_as_arrived(create: bool) -> No
     async with serving(clinic) as address:
         system = joined("cabinet", address)
         clinic.keep(1001, {"lastName": "Иванова"})
-        seen = await system.read("policy", "1001")
-        assert seen is not None
-        assert seen.doc is not None
-        doc = {**seen.doc, "lastName": "Петрова"}
-        write = Write(kind="policy", ref="1001", doc=doc, base=seen.doc, expected=1, key="k", origin=None)
+        observation = await system.read("policy", "1001")
+        assert observation is not None
+        assert observation.doc is not None
+        doc = {**observation.doc, "lastName": "Петрова"}
+        write = Write(
+            kind="policy", ref="1001", doc=doc, base=observation.doc, expected=1, key="k", origin=None
+        )
         if create:
             write = Write(kind="policy", ref=None, doc=doc, base=None, expected=-1, key="k", origin="mm-2")
         system._http.gate.put_off("read", 30.0)
@@ -142,11 +146,13 @@ async def test_write_with_failed_read_back_counts_as_arrived(create: bool) -> No
 
 
 async def changed_name(system: DescribedSystem, name: str) -> Observation:
-    seen = await system.read("policy", "1001")
-    assert seen is not None
-    assert seen.doc is not None
-    doc, version = {**seen.doc, "lastName": name}, seen.version
-    write = Write(kind="policy", ref="1001", doc=doc, base=seen.doc, expected=version, key=name, origin=None)
+    observation = await system.read("policy", "1001")
+    assert observation is not None
+    assert observation.doc is not None
+    doc, version = {**observation.doc, "lastName": name}, observation.version
+    write = Write(
+        kind="policy", ref="1001", doc=doc, base=observation.doc, expected=version, key=name, origin=None
+    )
     written = await system.write(write)
     assert isinstance(written, Observation)
     return written

@@ -57,8 +57,8 @@ async def test_example_passes_system_trial(tmp_path: Path) -> None:
         await system.close()
     assert [(step.en, step.why) for step in trial.steps if not step.kept] == []
     assert len(trial.steps) == 17
-    assert all(one["removed"] for one in clinic.patients.values())
-    assert all("family" in one for one in clinic.patients.values())
+    assert all(patient["removed"] for patient in clinic.patients.values())
+    assert all("family" in patient for patient in clinic.patients.values())
 
 
 async def test_expired_session_is_renewed(tmp_path: Path) -> None:

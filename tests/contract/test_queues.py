@@ -42,8 +42,8 @@ def _leftovers_end_here() -> Iterator[None]:
 
 @pytest_asyncio.fixture(params=["embedded", "rabbitmq", "kafka"])
 async def one(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Line]:
-    async with line(request.param, tmp_path) as made:
-        yield made
+    async with line(request.param, tmp_path) as harness:
+        yield harness
 
 
 async def test_each_due_row_is_delivered_once(one: Line) -> None:
@@ -226,17 +226,17 @@ async def test_nacked_batch_is_redelivered(name: str) -> None:
     try:
         await queue.publish(TOPIC, list(range(5)))
         consumer = await queue.consume(TOPIC)
-        seen: set[int] = set()
-        while len(seen) < 5:
+        received: set[int] = set()
+        while len(received) < 5:
             batch = await consumer.take(20.0)
             assert batch is not None
-            seen |= set(batch.refs)
+            received |= set(batch.refs)
             await batch.nack()
-        seen.clear()
-        while len(seen) < 5:
+        received.clear()
+        while len(received) < 5:
             batch = await consumer.take(20.0)
             assert batch is not None
-            seen |= set(batch.refs)
+            received |= set(batch.refs)
             await batch.ack()
         await consumer.close()
         again = await queue.consume(TOPIC)
@@ -272,7 +272,7 @@ def test_envelope_contains_only_numbers() -> None:
 async def test_systems_synchronize_through_broker(tmp_path: Path) -> None:
     url = broker("rabbitmq")
     async with stand(tmp_path, people=30, seed=31) as systems:
-        linked = {one["policy_number"] for one in await link_everyone(systems)}
+        linked = {citizen["policy_number"] for citizen in await link_everyone(systems)}
         systems.environ |= {
             "MEDMOST_QUEUE__URL": url,
             "MEDMOST_QUEUE__PREFIX": f"level-{secrets.token_hex(4)}",
@@ -293,7 +293,7 @@ async def test_several_workers_synchronize_systems(tmp_path: Path, fresh_postgre
             "MEDMOST_QUEUE__URL": broker("kafka"),
             "MEDMOST_QUEUE__PREFIX": f"many-{secrets.token_hex(4)}",
         }
-        linked = {one["policy_number"] for one in await link_everyone(systems)}
+        linked = {citizen["policy_number"] for citizen in await link_everyone(systems)}
         environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ}
         environ |= {"MEDMOST_POLL__MIN": "1", "MEDMOST_POLL__MAX": "2"}
         started = []
@@ -312,5 +312,5 @@ async def test_several_workers_synchronize_systems(tmp_path: Path, fresh_postgre
             )
             assert await doubled(systems) == []
         finally:
-            codes = [await one.stop() for one in started if one.running]
-        assert codes == [0, 0, 0], [one.tail() for one in started]
+            codes = [await worker.stop() for worker in started if worker.running]
+        assert codes == [0, 0, 0], [worker.tail() for worker in started]

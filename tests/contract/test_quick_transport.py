@@ -49,16 +49,16 @@ async def ask(url: str, body: bytes | None = None, timeout: float = 5, other: ob
 @pytest.mark.parametrize("body", [None, b'{"a": 1}'])
 async def test_request_is_sent_unchanged(body: bytes | None) -> None:
     async def serve(request: aiohttp.web.BaseRequest) -> aiohttp.web.Response:
-        told = {"method": request.method, "at": request.raw_path, "client": request.headers["X-Client"]}
-        told["body"] = (await request.read()).decode()
-        return aiohttp.web.json_response(told, status=202, headers={"X-Environment": "stand"})
+        echo = {"method": request.method, "at": request.raw_path, "client": request.headers["X-Client"]}
+        echo["body"] = (await request.read()).decode()
+        return aiohttp.web.json_response(echo, status=202, headers={"X-Environment": "stand"})
 
     async with server(serve) as url:
-        answer = await ask(f"{url}/a/%D1%8F?since=1%2B2&x", body)
-    assert (answer.status, answer.headers.get("x-environment")) == (202, "stand")
+        response = await ask(f"{url}/a/%D1%8F?since=1%2B2&x", body)
+    assert (response.status, response.headers.get("x-environment")) == (202, "stand")
     method = "GET" if body is None else "POST"
-    shown = {"method": method, "at": "/a/%D1%8F?since=1%2B2&x", "client": "medmost"}
-    assert aiohttp.web.json_response(shown | {"body": (body or b"").decode()}).body == answer.body
+    expected = {"method": method, "at": "/a/%D1%8F?since=1%2B2&x", "client": "medmost"}
+    assert aiohttp.web.json_response(expected | {"body": (body or b"").decode()}).body == response.body
 
 
 async def test_slow_response_times_out() -> None:
@@ -70,12 +70,12 @@ async def test_slow_response_times_out() -> None:
             await asyncio.sleep(0.05)
 
     async with server(drip) as url:
-        began = time.monotonic()
+        started_at = time.monotonic()
         with pytest.raises(NoAnswer) as caught:
             await ask(url, timeout=0.3)
         assert caught.value.arrived
         await asyncio.get_running_loop().shutdown_default_executor()  # as at program exit
-        assert time.monotonic() - began < 60, "the response never ends, so the transport must give up"
+        assert time.monotonic() - started_at < 60, "the response never ends, so the transport must give up"
 
 
 async def test_failure_is_diagnosed_by_fallback_transport() -> None:

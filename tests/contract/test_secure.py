@@ -36,19 +36,19 @@ async def goodbyes() -> AsyncIterator[None]:
 
 
 def queue(url: str, ca: str, sasl: str) -> Queue:
-    made = queue_at(url, prefix=f"t{token_hex(4)}", ca=ca, sasl=sasl)
-    assert made is not None
-    return made
+    broker_queue = queue_at(url, prefix=f"t{token_hex(4)}", ca=ca, sasl=sasl)
+    assert broker_queue is not None
+    return broker_queue
 
 
 @pytest.mark.parametrize(("name", "sasl"), KINDS)
 async def test_references_go_through_tls(name: str, sasl: str) -> None:
-    one = queue(*secure(name), sasl)
+    broker_queue = queue(*secure(name), sasl)
     try:
-        await one.prepare()
-        consumer = await one.consume(TOPIC)
+        await broker_queue.prepare()
+        consumer = await broker_queue.consume(TOPIC)
         try:
-            await one.publish(TOPIC, [1, 2, 3])
+            await broker_queue.publish(TOPIC, [1, 2, 3])
             read: list[int] = []
             while len(read) < 3:  # each is in its own partition and may arrive separately
                 batch = await consumer.take(30.0)
@@ -59,25 +59,25 @@ async def test_references_go_through_tls(name: str, sasl: str) -> None:
         finally:
             await consumer.close()
     finally:
-        await one.close()
+        await broker_queue.close()
 
 
 @pytest.mark.parametrize(("name", "sasl"), KINDS[:2])
 async def test_broker_with_untrusted_certificate_is_rejected(name: str, sasl: str) -> None:
-    one = queue(secure(name)[0], "", sasl)
+    broker_queue = queue(secure(name)[0], "", sasl)
     with pytest.raises(Transient, match="MM-QUEUE-LOST"):
-        await one.prepare()
-    await one.close()
+        await broker_queue.prepare()
+    await broker_queue.close()
 
 
 @pytest.mark.parametrize(("name", "sasl"), KINDS)
 async def test_revoked_password_is_reported(name: str, sasl: str) -> None:
     url, ca = secure(name)
-    one = queue(url.replace("://medmost:", "://medmost:x"), ca, sasl)
+    broker_queue = queue(url.replace("://medmost:", "://medmost:x"), ca, sasl)
     with pytest.raises(Transient, match="MM-QUEUE-ACCESS") as refused:
-        await one.prepare()
+        await broker_queue.prepare()
     assert url.partition("@")[0].rpartition(":")[2] not in refused.value.ru
-    await one.close()
+    await broker_queue.close()
 
 
 async def test_database_connection_uses_tls(tmp_path: Path) -> None:

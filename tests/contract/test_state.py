@@ -68,9 +68,9 @@ def row(id_: int, key: bytes | None, **more: object) -> PairRow:
 
 
 def due(pair: int, side: Side = Side.EMIAS, rank: int = 0, **more: object) -> Delivery:
-    told = {"kind": "policy", "rank": rank, "state": "due", "token": 0, "attempts": 0, "first_at": 0.0,
+    defaults = {"kind": "policy", "rank": rank, "state": "due", "token": 0, "attempts": 0, "first_at": 0.0,
             "not_before": 0.0, "lease_until": None, "reason": "", "correlation": ""}  # fmt: skip
-    return Delivery(pair=pair, side=side.value, **{**told, **more})  # type: ignore[arg-type]  # test data
+    return Delivery(pair=pair, side=side.value, **{**defaults, **more})  # type: ignore[arg-type]  # test data
 
 
 # Transactions.
@@ -88,11 +88,11 @@ async def test_failure_with_open_cursor_does_not_make_later_reads_stale(state: D
 
     await state.write(lambda tx: [settings.set_setting(tx, f"name {number}", "") for number in range(9)])
     for number, work in enumerate((state.read, state.write)):
-        with pytest.raises(CutOffError) as kept:
+        with pytest.raises(CutOffError) as caught:
             await work(read_a_little_and_fail)
         await state.write(lambda tx, name=f"later {number}": settings.set_setting(tx, name, "here"))  # type: ignore[misc]  # a default
         assert await state.read(lambda tx, name=f"later {number}": settings.setting(tx, name)) == "here"  # type: ignore[misc]
-        del kept
+        del caught
 
 
 async def test_a_failed_transaction_leaves_nothing(state: Database) -> None:
@@ -145,17 +145,17 @@ async def test_pair_round_trips(state: Database) -> None:
                             settled={"f": "a"}, sent=sent, incarnation=2, late={"f": ["c"]}),
         emias=SideState(ref="e1", version=9, presence="gone"),
     )  # fmt: skip
-    kept = PairRow(pair, b"key", False, b"patient", 17, "conflict", "G", 5.0, 4, {"emias": 2.0})
-    await state.write(lambda tx: pairs.save(tx, CIPHER, [kept]))
+    saved = PairRow(pair, b"key", False, b"patient", 17, "conflict", "G", 5.0, 4, {"emias": 2.0})
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
     found = await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [7, 8]))
-    assert found == {7: kept}
+    assert found == {7: saved}
 
 
 async def test_postgresql_stores_full_bodies_for_previous_release(state: Database) -> None:
     """Only SQLite omits a baseline that equals the current values."""
-    kept = row(1, b"a")
-    kept.pair.emias = SideState(ref="e1", version=1, presence="here", now={"f": "a"}, settled={"f": "a"})
-    await state.write(lambda tx: pairs.save(tx, CIPHER, [kept]))
+    saved = row(1, b"a")
+    saved.pair.emias = SideState(ref="e1", version=1, presence="here", now={"f": "a"}, settled={"f": "a"})
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
 
     def settled(tx: Transaction) -> Any:
         (body,) = tx.execute("SELECT e_body FROM pair").fetchone()
@@ -168,9 +168,9 @@ async def test_postgresql_stores_full_bodies_for_previous_release(state: Databas
 
 
 async def test_unchanged_body_is_not_rewritten(state: Database) -> None:
-    kept = row(1, b"a", patient_index=b"patient")
-    kept.pair.gosuslugi.now, kept.pair.emias.now = {"f": "a"}, {"f": "a"}
-    await state.write(lambda tx: pairs.save(tx, CIPHER, [kept]))
+    saved = row(1, b"a", patient_index=b"patient")
+    saved.pair.gosuslugi.now, saved.pair.emias.now = {"f": "a"}, {"f": "a"}
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
 
     async def change(value: str, patient: bytes) -> set[str]:
         """Save the change and return the names of the bodies that were rewritten."""
@@ -203,9 +203,9 @@ async def test_reverted_change_is_written(state: Database) -> None:
             found.pair.emias.now = {"f": value}
             pairs.save(tx, CIPHER, [found])
 
-    kept = row(1, b"a")
-    kept.pair.emias.now = {"f": "a"}
-    await state.write(lambda tx: pairs.save(tx, CIPHER, [kept]))
+    saved = row(1, b"a")
+    saved.pair.emias.now = {"f": "a"}
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
     await state.write(there_and_back)
     assert (await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1])))[1].pair.emias.now == {"f": "a"}
 
@@ -220,12 +220,12 @@ def change(tx: Transaction, values: dict[int, dict[str, Any]]) -> None:
 
 
 async def test_cached_pair_is_reloaded_only_if_changed(state: Database) -> None:
-    kept = {id_: row(id_, None, row_version=4) for id_ in (1, 2, 3)}
-    await state.write(lambda tx: pairs.save(tx, CIPHER, kept.values()))
+    saved = {id_: row(id_, None, row_version=4) for id_ in (1, 2, 3)}
+    await state.write(lambda tx: pairs.save(tx, CIPHER, saved.values()))
     await state.write(lambda tx: change(tx, {2: {"row_version": 5, "state": "conflict"}}))
     await state.write(lambda tx: pairs.delete(tx, [3]))
-    found = await state.write(lambda tx: pairs.query_by_ids(tx, CIPHER, [1, 2, 3], kept)())
-    assert found[1] is kept[1]
+    found = await state.write(lambda tx: pairs.query_by_ids(tx, CIPHER, [1, 2, 3], saved)())
+    assert found[1] is saved[1]
     assert (found[2].row_version, found[2].state) == (5, "conflict")
     assert sorted(found) == [1, 2]
 
@@ -270,8 +270,10 @@ async def test_process_exit_does_not_count_as_failed_attempt(
     def claim_and_end(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row(1, b"a")])
         deliveries.save(tx, [due(1)])
-        one = due(1)
-        deliveries.save(tx, deliveries.claim(tx, one.side, (one.rank, one.kind), limit=1, until=9.0))
+        delivery = due(1)
+        deliveries.save(
+            tx, deliveries.claim(tx, delivery.side, (delivery.rank, delivery.kind), limit=1, until=9.0)
+        )
         release(tx)
 
     await state.write(claim_and_end)
@@ -371,12 +373,15 @@ async def test_clock_rollback_shifts_only_earlier_rows(state: Database) -> None:
         due(5, state="in_flight", first_at=1000.0, lease_until=1060.0),
         due(6, state="dead", first_at=3000.0, not_before=3500.0),
     ]
-    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(one.pair, None) for one in rows]))
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(delivery.pair, None) for delivery in rows]))
     await state.write(lambda tx: deliveries.save(tx, rows))
     for _ in range(2):  # the second call changes nothing
         await state.write(lambda tx: deliveries.clock_set_back(tx, 3000.0, now=1000.0, lease=60.0))
-        kept = await state.read(lambda tx: deliveries.of_pairs(tx, range(1, 7)))
-        assert [(one.first_at, one.lease_until, one.not_before) for _, one in sorted(kept.items())] == [
+        stored = await state.read(lambda tx: deliveries.of_pairs(tx, range(1, 7)))
+        assert [
+            (delivery.first_at, delivery.lease_until, delivery.not_before)
+            for _, delivery in sorted(stored.items())
+        ] == [
             (900.0, 990.0, 1030.0),
             (995.0, None, 1025.0),
             (990.0, 1000.0, 4600.0),
@@ -412,15 +417,17 @@ async def test_clock_rollback_does_not_delay_policy_checks(state: Database) -> N
     await state.write(lambda tx: policy_checks.save(tx, checks))
     await state.write(lambda tx: policy_checks.clock_set_back(tx, 3000.0, 1000.0))
     query = "SELECT asked_at, next_at FROM policy_check ORDER BY link"
-    kept = await state.read(lambda tx: tx.execute(query).fetchall())
-    assert list(map(tuple, kept)) == [(1000.0, 1060.0), (900.0, 1060.0)]
+    stored = await state.read(lambda tx: tx.execute(query).fetchall())
+    assert list(map(tuple, stored)) == [(1000.0, 1060.0), (900.0, 1060.0)]
 
 
 async def test_claim_sets_lease(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, None)]))
     await state.write(lambda tx: deliveries.save(tx, [due(1)]))
-    (one,) = await state.write(lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=1, until=5.0))
-    assert (one.state, one.lease_until, one.attempts) == ("in_flight", 5.0, 1)
+    (delivery,) = await state.write(
+        lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=1, until=5.0)
+    )
+    assert (delivery.state, delivery.lease_until, delivery.attempts) == ("in_flight", 5.0, 1)
 
 
 @pytest.mark.parametrize(
@@ -451,7 +458,7 @@ async def test_recovered_system_releases_only_its_deliveries(state: Database) ->
     await state.write(lambda tx: deliveries.save(tx, rows))
     await state.write(lambda tx: deliveries.release_waiting(tx, "emias", ["unreachable", "unread"]))
     states = await state.read(lambda tx: deliveries.of_pairs(tx, [1, 2, 3]))
-    assert [one.state for _, one in sorted(states.items())] == ["due", "waiting", "waiting"]
+    assert [delivery.state for _, delivery in sorted(states.items())] == ["due", "waiting", "waiting"]
 
 
 # Webhooks and links.
@@ -464,8 +471,14 @@ async def test_a_webhook_is_new_only_once(state: Database) -> None:
 
 async def test_an_account_and_a_policy_have_one_link(state: Database) -> None:
     def add(account: str, policy: str) -> object:
-        given = {"account": account, "policy_number": policy, "consent": {}, "consent_hash": "h", "at": 1.0}
-        return lambda tx: links.add(tx, CIPHER, **given)  # type: ignore[arg-type]  # test data
+        arguments = {
+            "account": account,
+            "policy_number": policy,
+            "consent": {},
+            "consent_hash": "h",
+            "at": 1.0,
+        }
+        return lambda tx: links.add(tx, CIPHER, **arguments)  # type: ignore[arg-type]  # test data
 
     first = await state.write(add("oid-1", "p1"))  # type: ignore[arg-type]  # a lambda
     assert first is not None
@@ -486,14 +499,14 @@ async def test_previous_number_shares_link(state: Database) -> None:
 
     def play(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row])
-        made = add(tx, "1", "old")
-        assert made is not None
+        link_id = add(tx, "1", "old")
+        assert link_id is not None
         assert links.linked(tx, [old, new, other]) == {old}
         patients.add_previous_numbers(tx, [(old, 1)])
         assert links.linked(tx, [old, new, other]) == {old, new}
         assert add(tx, "2", "new") is None  # already linked by the previous number
         assert add(tx, "2", "other") is not None
-        links.revoke(tx, made, 2.0)
+        links.revoke(tx, link_id, 2.0)
         assert links.linked(tx, [old, new]) == set()
         assert add(tx, "1", "new") is not None
         assert add(tx, "3", "old") is None  # also rejected in reverse
@@ -521,11 +534,11 @@ async def test_policies_of_one_person_share_their_numbers(state: Database) -> No
 
 
 def compared(pair: int, verdict: str, **more: object) -> Comparison:
-    told = {"kind": "policy", "round": 1, "source": Side.EMIAS, "operation": "create", "fields": ("phone",
+    defaults = {"kind": "policy", "round": 1, "source": Side.EMIAS, "operation": "create", "fields": ("phone",
             "sex"),
             "organization": "1.2.643", "patient_index": b"p%d" % pair, "opened_at": 1.0, "due_at": 5.0,
             "closed_at": None if verdict == "waiting" else 86400.0, "lag": float(pair)}  # fmt: skip
-    return Comparison(pair=pair, verdict=verdict, **{**told, **more})  # type: ignore[arg-type]  # test data
+    return Comparison(pair=pair, verdict=verdict, **{**defaults, **more})  # type: ignore[arg-type]  # test data
 
 
 async def test_statistics_follow_comparison_updates(state: Database) -> None:
@@ -541,8 +554,8 @@ async def test_statistics_follow_comparison_updates(state: Database) -> None:
     await state.write(enter)
 
     def look(tx: Transaction) -> None:
-        (whole,) = comparisons.numbers(tx, ["policy"], ("operation",), round_=1)
-        assert {name: whole[name] for name in ("compared", "undecided", "emias")} == {
+        (totals,) = comparisons.numbers(tx, ["policy"], ("operation",), round_=1)
+        assert {name: totals[name] for name in ("compared", "undecided", "emias")} == {
             "compared": 2, "undecided": 0, "emias": 1,
         }  # fmt: skip
         fields = comparisons.numbers(tx, ["policy"], ("field",), since="1970-01-01")
@@ -553,17 +566,20 @@ async def test_statistics_follow_comparison_updates(state: Database) -> None:
         assert comparisons.numbers(tx, ["policy"], ("day", "organization"))[0]["organization"] == "1.2.643"
         assert (comparisons.patients(tx, "policy", 1), comparisons.lag(tx, "policy", 1, 0.95)) == (2, 3.0)
         assert comparisons.since(tx, "policy", 1, 0.0, 9e9) == (2, 0)
-        assert [one.pair for one in comparisons.due(tx, 5.0)] == [3]
-        assert [one.pair for one in comparisons.standing_of(tx, 2)] == [2]
+        assert [comparison.pair for comparison in comparisons.due(tx, 5.0)] == [3]
+        assert [comparison.pair for comparison in comparisons.standing_of(tx, 2)] == [2]
         assert comparisons.explained(tx, [1, 2, 3]) == {2, 3}
         assert comparisons.how_many(tx, ["policy"]) == {"policy": {"equal": 1, "emias": 1, "waiting": 1}}
         assert [
-            one.pair for one in comparisons.page(tx, ("emias",), ("policy",), organization="1.2.643")
+            comparison.pair
+            for comparison in comparisons.page(tx, ("emias",), ("policy",), organization="1.2.643")
         ] == [2]
         assert comparisons.unanswered(tx, "policy", Side.EMIAS)[0].pair == 3
 
     await state.read(look)
-    (judged,) = (one for one in retention.SIMPLE if one.name == "judged_values")
+    (judged,) = (
+        retention_rule for retention_rule in retention.SIMPLE if retention_rule.name == "judged_values"
+    )
     assert await state.write(lambda tx: retention.forget(tx, judged, 3.0)) == 1
 
 
@@ -606,9 +622,9 @@ async def test_documents_are_counted_and_purged(state: Database) -> None:
     await state.write(fill)
     assert await state.read(documents.count_withheld) == 0  # no pair is missing consent
     gone = 0
-    for one in retention.SIMPLE:
-        if one.table == "document":
-            gone += await state.write(partial(retention.forget, one=one, before=2.0))
+    for retention_rule in retention.SIMPLE:
+        if retention_rule.table == "document":
+            gone += await state.write(partial(retention.forget, one=retention_rule, before=2.0))
     assert (gone, await state.read(documents.count)) == (2, {"signed": 1})
 
 
@@ -650,14 +666,14 @@ async def test_unchanged_refs_are_found_with_covering_index_on_sqlite(
 ) -> None:
     def shown(id_: int, presence: str, standing: str, ref: str = "") -> PairRow:
         side = SideState(ref=ref or f"e{id_}", version=id_ * 10, presence=Presence(presence))
-        one = row(id_, bytes([id_]), state=PairState(standing))
-        one.pair.emias = side
-        return one
+        pair_row = row(id_, bytes([id_]), state=PairState(standing))
+        pair_row.pair.emias = side
+        return pair_row
 
     rows = [shown(1, "here", "level"), shown(2, "here", "behind"), shown(3, "here", "no_consent")]
     rows += [shown(4, "gone", "level"), shown(5, "here", "level")]
     rows += [shown(6, "here", "level", 'e"6\\'), shown(7, "here", "level", "е7")]
-    known = [("policy", "emias", str(one.pair.emias.ref), one.pair.id, None) for one in rows]
+    known = [("policy", "emias", str(delivery.pair.emias.ref), delivery.pair.id, None) for delivery in rows]
     await state.write(lambda tx: (pairs.save(tx, CIPHER, rows), refs.save(tx, known)))
     versions = {"e1": 10, "e2": 20, "e3": 30, "e4": 40, "e5": 51, "unknown": 1, 'e"6\\': 60, "е7": 70}
 

@@ -38,41 +38,41 @@ FOREIGN = [pytest.mark.slow, pytest.mark.timeout(900)]
     ]
 )
 async def end(request: pytest.FixtureRequest) -> AsyncIterator[AnyEnd]:
-    async with ENDS[request.param]() as one:
-        yield one
+    async with ENDS[request.param]() as harness:
+        yield harness
 
 
 async def test_pagination_during_inserts_misses_nothing(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter(page_size=7)
-    known, made = [ref for ref in await end.versions() if ref != policy.ref], 0
-    seen: dict[str, int] = {}
+    known, inserted = [ref for ref in await end.versions() if ref != policy.ref], 0
+    latest_versions: dict[str, int] = {}
     cursor = None
     async for page in system.changes("policy", None):
-        seen |= {one.ref: one.version for one in page.observations}
+        latest_versions |= {observation.ref: observation.version for observation in page.observations}
         cursor = page.cursor
-        made += 1
-        await end.person("POST", "policies", body=end.copy_of(policy, made))
-        for ref in known[made * 3 : made * 3 + 2]:
+        inserted += 1
+        await end.person("POST", "policies", body=end.copy_of(policy, inserted))
+        for ref in known[inserted * 3 : inserted * 3 + 2]:
             await end.person("DELETE", "policies", ref)
     assert cursor is not None
     await end.rests()  # changes in the second that a poll starts belong to the next poll
     later, _ = await read_all(system.changes("policy", cursor))
     expected = await end.versions()
-    assert {ref: max(seen.get(ref, -1), later.get(ref, -1)) for ref in expected} == expected
+    assert {ref: max(latest_versions.get(ref, -1), later.get(ref, -1)) for ref in expected} == expected
 
 
 async def test_poll_resumes_from_stored_cursor(end: AnyEnd) -> None:
     await end.rests()  # changes in the second that a poll starts belong to the next poll
-    seen: set[str] = set()
+    received: set[str] = set()
     cursor = None
     async for page in end.adapter(page_size=4).changes("policy", None):
-        seen |= {one.ref for one in page.observations}
+        received |= {observation.ref for observation in page.observations}
         cursor = orjson.loads(orjson.dumps(page.cursor))
-        if len(seen) > 7:
+        if len(received) > 7:
             break
     rest, _ = await read_all(end.adapter(page_size=4).changes("policy", cursor))
-    assert seen | set(rest) >= set(await end.versions())
-    assert not seen <= set(rest)
+    assert received | set(rest) >= set(await end.versions())
+    assert not received <= set(rest)
 
 
 async def test_idle_poll_makes_minimum_number_of_requests(end: AnyEnd) -> None:
@@ -91,8 +91,8 @@ async def test_next_poll_returns_changes(end: AnyEnd) -> None:
     await end.rests()
     _, last = await read_all(system.changes("policy", None))
     changed = await system.write(change(end, policy, 1234567))
-    seen, _ = await read_all(system.changes("policy", last.cursor))
-    assert seen == {policy.ref: changed.version}
+    latest_versions, _ = await read_all(system.changes("policy", last.cursor))
+    assert latest_versions == {policy.ref: changed.version}
 
 
 async def test_every_kind_is_read_completely(end: AnyEnd) -> None:
@@ -100,29 +100,29 @@ async def test_every_kind_is_read_completely(end: AnyEnd) -> None:
     for kind in end.kinds:
         expected = await end.present(kind)
         few = len(expected) // 3 + 1
-        seen, _ = await read_all(end.adapter(page_size=few).everything(kind))
-        assert seen.keys() >= expected.keys()
+        latest_versions, _ = await read_all(end.adapter(page_size=few).everything(kind))
+        assert latest_versions.keys() >= expected.keys()
         if kind not in end.versioned_by_time:
-            assert seen.items() >= expected.items()
+            assert latest_versions.items() >= expected.items()
         assert len(expected) > few
 
 
 async def test_invalid_cursor_restarts_from_beginning(end: AnyEnd) -> None:
     await end.rests()
     for cursor in ({"after": "yesterday"}, {"since": 5}, {"from": "x"}, {"what": None}):
-        seen, _ = await read_all(end.adapter().changes("policy", cursor))
-        assert seen.items() >= (await end.versions()).items()
+        latest_versions, _ = await read_all(end.adapter().changes("policy", cursor))
+        assert latest_versions.items() >= (await end.versions()).items()
 
 
 async def test_write_updates_current_version(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter()
-    answer = await system.write(change(end, policy, 7654321))
+    updated = await system.write(change(end, policy, 7654321))
     again = await system.read("policy", policy.ref)
-    assert answer == again
-    assert (answer.ref, answer.version) == (policy.ref, policy.version + 1)
-    assert answer.doc == end.with_phone(answer.doc, 7654321)
+    assert updated == again
+    assert (updated.ref, updated.version) == (policy.ref, policy.version + 1)
+    assert updated.doc == end.with_phone(updated.doc, 7654321)
     others = policy.doc.keys() - end.changes_with_a_phone
-    assert {name: answer.doc[name] for name in others} == {name: policy.doc[name] for name in others}
+    assert {name: updated.doc[name] for name in others} == {name: policy.doc[name] for name in others}
     assert await end.writes() == 1
 
 
@@ -139,9 +139,9 @@ async def test_write_to_outdated_version_is_stale(end: AnyEnd) -> None:
 async def test_rejection_includes_system_code_and_reason(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter()
     write = change(end, policy, 1)
-    spoilt, field = end.spoilt(write.doc)
+    invalid_doc, field = end.spoilt(write.doc)
     with pytest.raises(Refused) as caught:
-        await system.write(msgspec.structs.replace(write, doc=spoilt))
+        await system.write(msgspec.structs.replace(write, doc=invalid_doc))
     assert caught.value.said in ("invalid_field", "SIM_INVALID_FIELD", "processing")
     assert field in caught.value.reason
     assert await end.writes() == 0
@@ -214,23 +214,27 @@ async def test_unknown_ref_reads_as_none_and_cannot_be_deleted(end: AnyEnd) -> N
 async def test_deleted_record_leaves_a_tombstone(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter()
     _, last = await read_all(system.changes("policy", None))
-    made = await system.write(creation(end, policy, 700))
-    gone = await system.delete("policy", made.ref, made.version, "d1")
+    created = await system.write(creation(end, policy, 700))
+    gone = await system.delete("policy", created.ref, created.version, "d1")
     assert gone.gone
-    assert gone.version == made.version + 1
-    assert await system.read("policy", made.ref) == gone
-    found = [one.gone for one in await system.find("policy", origin="mm-700")]
+    assert gone.version == created.version + 1
+    assert await system.read("policy", created.ref) == gone
+    found = [observation.gone for observation in await system.find("policy", origin="mm-700")]
     assert found == ([] if "a deleted record is found by our mark" in end.unkept else [True])
-    listed = [one async for page in system.changes("policy", last.cursor) for one in page.observations]
+    listed = [
+        observation
+        async for page in system.changes("policy", last.cursor)
+        for observation in page.observations
+    ]
     assert gone in listed
 
 
 async def test_record_is_found_by_origin_and_key(end: AnyEnd) -> None:
     policy, system = await end.some_policy(), end.adapter()
-    made = await system.write(creation(end, policy, 800))
+    created = await system.write(creation(end, policy, 800))
     unknown = end.copy_of(policy, 801)
-    assert await system.find("policy", origin="mm-800") == [made]
-    assert await system.find("policy", natural=end.key_of(made.doc)) == [made]
+    assert await system.find("policy", origin="mm-800") == [created]
+    assert await system.find("policy", natural=end.key_of(created.doc)) == [created]
     assert await system.find("policy", origin="mm-nobody") == []
     assert await system.find("policy", natural=end.key_of(unknown)) == []
 

@@ -14,15 +14,17 @@ from medmost.domain.values.moscow_time import MOSCOW
 
 @pytest.fixture(params=list(Side))
 async def end(request: pytest.FixtureRequest) -> AsyncIterator[End]:
-    async with running(request.param) as one:
-        yield one
+    async with running(request.param) as harness:
+        yield harness
 
 
 async def test_write_sends_idempotency_key(end: End) -> None:
     policy = await end.some_policy()
     await end.adapter().write(change(end, policy, 7654321))
     effects = await end.effects()
-    assert [(one["method"], one["id"], one["key"]) for one in effects] == [("PUT", policy.ref, "k1")]
+    assert [(effect["method"], effect["id"], effect["key"]) for effect in effects] == [
+        ("PUT", policy.ref, "k1")
+    ]
 
 
 async def test_first_release_cursor_between_polls_is_honored(end: End) -> None:
@@ -30,12 +32,12 @@ async def test_first_release_cursor_between_polls_is_honored(end: End) -> None:
     policy = await end.some_policy()
     await end.adapter().write(change(end, policy, 7654321))
     now = datetime.now(MOSCOW)
-    kept = {
+    stored_cursor = {
         Side.GOSUSLUGI: {"after": now.strftime("%d.%m.%Y %H:%M:%S"), "number": 4},
         Side.EMIAS: {"since": now.isoformat(timespec="microseconds")},
     }
-    seen, _ = await read_all(end.adapter().changes("policy", kept[end.side]))
-    assert set(seen) == {policy.ref}
+    latest_versions, _ = await read_all(end.adapter().changes("policy", stored_cursor[end.side]))
+    assert set(latest_versions) == {policy.ref}
 
 
 async def test_first_release_cursor_within_poll_is_honored(end: End) -> None:
@@ -45,13 +47,13 @@ async def test_first_release_cursor_within_poll_is_honored(end: End) -> None:
     if end.side is Side.GOSUSLUGI:
         border = last.stamp.astimezone(MOSCOW).strftime("%d.%m.%Y %H:%M:%S")
         begun = started.strftime("%d.%m.%Y %H:%M:%S")
-        kept = {"from": border, "started": begun, "page": 0, "row": None, "size": 0, "number": 1}
+        stored_cursor = {"from": border, "started": begun, "page": 0, "row": None, "size": 0, "number": 1}
     else:
         token = first.cursor["token"]
-        kept = {"since": None, "token": token, "started": started.isoformat(timespec="microseconds")}
-    rest, _ = await read_all(end.adapter(page_size=7).changes("policy", kept))
+        stored_cursor = {"since": None, "token": token, "started": started.isoformat(timespec="microseconds")}
+    rest, _ = await read_all(end.adapter(page_size=7).changes("policy", stored_cursor))
     everything = set(await end.export())
-    assert {one.ref for one in first.observations} | set(rest) == everything
+    assert {observation.ref for observation in first.observations} | set(rest) == everything
     assert set(rest) != everything
 
 
@@ -60,8 +62,8 @@ async def test_server_clock_set_back_loses_nothing(end: End) -> None:
     _, last = await read_all(system.changes("policy", None))
     await end.shift_clock(-3600)
     changed = await system.write(change(end, policy, 1234567))
-    seen, _ = await read_all(system.changes("policy", last.cursor))
-    assert seen.get(policy.ref) == changed.version
+    latest_versions, _ = await read_all(system.changes("policy", last.cursor))
+    assert latest_versions.get(policy.ref) == changed.version
 
 
 async def test_lost_request_has_no_effect(end: End) -> None:
@@ -104,7 +106,7 @@ async def test_token_revoked_in_mid_batch_is_renewed_once(end: End) -> None:
     before = len(await end.tokens())
     await end.faults({"path": "/api/*", "effect": "token-expired", "count": 1})
     reads = [system.read("policy", policy.ref) for _ in range(40)]
-    assert {one.version for one in await asyncio.gather(*reads)} == {policy.version}
+    assert {observation.version for observation in await asyncio.gather(*reads)} == {policy.version}
     assert len(await end.tokens()) - before == 1
 
 
@@ -147,7 +149,7 @@ async def test_malformed_page_does_not_advance_cursor(end: End, effect: str) -> 
     assert caught.value.code == ("MM-SYS-PAGE" if effect == "html-200" else "MM-SYS-LOST")
     await end.faults()
     rest, _ = await read_all(end.adapter(page_size=7).changes("policy", first.cursor))
-    assert {one.ref for one in first.observations} | set(rest) == set(await end.export())
+    assert {observation.ref for observation in first.observations} | set(rest) == set(await end.export())
 
 
 async def test_rate_limit_error_includes_retry_after(end: End) -> None:

@@ -20,8 +20,8 @@ ONE_SECOND = datetime(2026, 11, 20, 12, 0, 30, tzinfo=MOSCOW)
 
 @pytest.fixture
 async def end() -> AsyncIterator[End]:
-    async with running(Side.GOSUSLUGI) as one:
-        yield one
+    async with running(Side.GOSUSLUGI) as harness:
+        yield harness
 
 
 def bulk_world() -> World:
@@ -36,24 +36,24 @@ def bulk_world() -> World:
 async def test_more_than_page_of_changes_in_one_second_is_read_completely() -> None:
     async with running(Side.GOSUSLUGI, bulk_world) as end:
         everything = await end.export()
-        seen, last = await read_all(end.adapter(page_size=6).changes("policy", None))
-        assert set(seen) == set(everything)
+        latest_versions, last = await read_all(end.adapter(page_size=6).changes("policy", None))
+        assert set(latest_versions) == set(everything)
         assert (await read_all(end.adapter(page_size=6).changes("policy", last.cursor)))[0] == {}
 
 
 async def test_deletes_while_paging_through_one_second_lose_nothing() -> None:
     async with running(Side.GOSUSLUGI, bulk_world) as end:
-        system, seen, cursor = end.adapter(page_size=6), {}, None
+        system, latest_versions, cursor = end.adapter(page_size=6), {}, None
         known = sorted(await end.export())
         async for page in system.changes("policy", None):
-            seen |= {one.ref: one.version for one in page.observations}
+            latest_versions |= {observation.ref: observation.version for observation in page.observations}
             cursor = page.cursor
             for ref in known[:3]:
                 await end.person("DELETE", "policies", ref)
             known = known[3:]
         later, _ = await read_all(system.changes("policy", cursor))
         expected = {ref: row["редакция"] for ref, row in (await end.export()).items()}
-        assert {ref: max(seen.get(ref, -1), later.get(ref, -1)) for ref in expected} == expected
+        assert {ref: max(latest_versions.get(ref, -1), later.get(ref, -1)) for ref in expected} == expected
 
 
 async def test_pages_report_total_count(end: End) -> None:
@@ -64,10 +64,10 @@ async def test_pages_report_total_count(end: End) -> None:
 async def a_request(end: End) -> Observation:
     """Return a readable request whose order is still open."""
     async for page in end.adapter().everything("request"):
-        for one in page.observations:
-            order = (one.doc or {}).get("order")
+        for observation in page.observations:
+            order = (observation.doc or {}).get("order")
             if isinstance(order, dict) and not order.get("closed") and len(order.get("statuses", [])) > 1:
-                return one
+                return observation
     pytest.fail("the world has no open request")
 
 
@@ -104,10 +104,10 @@ LATE, LATER = "2026-11-29T10:00:00.000+0300", "2026-11-30T10:00:00.000+0300"
 async def test_requests_come_with_their_orders(end: End) -> None:
     exported = await end.export("requests")
     async for page in end.adapter().changes("request", None):
-        for one in page.observations:
-            if not one.gone:
-                assert one.doc["order"] == exported[one.ref]["order"]
-                assert one.doc["Номер полиса"] == exported[one.ref]["Номер полиса"]
+        for observation in page.observations:
+            if not observation.gone:
+                assert observation.doc["order"] == exported[observation.ref]["order"]
+                assert observation.doc["Номер полиса"] == exported[observation.ref]["Номер полиса"]
 
 
 async def test_error_body_is_not_stored_as_order(end: End, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -115,11 +115,11 @@ async def test_error_body_is_not_stored_as_order(end: End, monkeypatch: pytest.M
     request, call = await a_request(end), Http.call
 
     async def spoilt(self: Http, asked: Call) -> Answer:
-        answer = await call(self, asked)
+        response = await call(self, asked)
         return (
-            msgspec.structs.replace(answer, body=b'{"code": "internal"}')
+            msgspec.structs.replace(response, body=b'{"code": "internal"}')
             if asked.operation == "orders"
-            else answer
+            else response
         )
 
     system = end.adapter()
@@ -137,20 +137,20 @@ async def test_error_body_is_not_stored_as_order(end: End, monkeypatch: pytest.M
     assert seen.doc == request.doc
     late = end.adapter()  # another process resumes from the cursor
     pages = [page async for page in late.changes("request", last.cursor)]
-    assert request.doc in [one.doc for one in pages[0].observations]
+    assert request.doc in [observation.doc for observation in pages[0].observations]
     assert "again" not in pages[-1].cursor
 
 
 async def test_status_rows_are_written_oldest_first(end: End) -> None:
     request, system = await a_request(end), end.adapter()
-    answer = await system.write(with_rows(request, (4, LATER, "e-2"), (2, LATE, "e-1")))
-    rows = answer.doc["order"]["statuses"]
+    updated = await system.write(with_rows(request, (4, LATER, "e-2"), (2, LATE, "e-1")))
+    rows = updated.doc["order"]["statuses"]
     assert [row.get("originRowId") for row in rows[-2:]] == ["e-1", "e-2"]
     assert rows[:-2] == request.doc["order"]["statuses"]
-    assert answer.doc["order"]["orderStatusId"] == 4
-    assert answer.version == request.version + 2
-    assert [one["key"] for one in await end.effects()] == ["r1/e-1", "r1/e-2"]
-    assert await system.read("request", request.ref) == answer
+    assert updated.doc["order"]["orderStatusId"] == 4
+    assert updated.version == request.version + 2
+    assert [effect["key"] for effect in await end.effects()] == ["r1/e-1", "r1/e-2"]
+    assert await system.read("request", request.ref) == updated
 
 
 async def test_repeated_rows_are_written_once(end: End) -> None:
@@ -159,8 +159,8 @@ async def test_repeated_rows_are_written_once(end: End) -> None:
     await end.faults({"method": "POST", "path": "/api/gusmev/order/*", "effect": "answer-lost", "count": 1})
     with pytest.raises(Transient):
         await system.write(write)
-    answer = await system.write(write)
-    assert len(answer.doc["order"]["statuses"]) == len(request.doc["order"]["statuses"]) + 2
+    updated = await system.write(write)
+    assert len(updated.doc["order"]["statuses"]) == len(request.doc["order"]["statuses"]) + 2
     assert len(await end.effects()) == 2
 
 
@@ -190,7 +190,12 @@ async def test_request_is_found_by_its_order_id(end: End) -> None:
 
 
 async def listed(pages: AsyncIterator[Page]) -> dict[str, Observation]:
-    return {one.ref: one async for page in pages for one in page.observations if not one.gone}
+    return {
+        observation.ref: observation
+        async for page in pages
+        for observation in page.observations
+        if not observation.gone
+    }
 
 
 async def test_order_is_fetched_only_for_new_version(end: End) -> None:
@@ -202,17 +207,17 @@ async def test_order_is_fetched_only_for_new_version(end: End) -> None:
         return {ref for ref, version in versions.items() if held.get(ref) == version}
 
     system = end.adapter(known)
-    whole = await listed(system.everything("request"))
-    assert not any(one.known for one in whole.values())
-    held.update((one.ref, one.version) for one in whole.values())
+    first_listing = await listed(system.everything("request"))
+    assert not any(observation.known for observation in first_listing.values())
+    held.update((observation.ref, observation.version) for observation in first_listing.values())
     moved = next(iter(held))
     held[moved] -= 1
     orders = "/api/gusmev/order/"
     calls = await end.calls_to(orders)
     for pages in (system.everything("request"), system.changes("request", None)):
         again = await listed(pages)
-        assert again.keys() == whole.keys()
-        assert [ref for ref, one in again.items() if not one.known] == [moved]
+        assert again.keys() == first_listing.keys()
+        assert [ref for ref, observation in again.items() if not observation.known] == [moved]
     assert await end.calls_to(orders) - calls == 2
 
 
@@ -225,7 +230,7 @@ async def test_failed_details_are_fetched_by_next_poll(end: End) -> None:
         await anext(pages)
     await end.faults()
     rest, _ = await read_all(system.changes("request", first.cursor))
-    assert {one.ref for one in first.observations} | set(rest) == set(everything)
+    assert {observation.ref for observation in first.observations} | set(rest) == set(everything)
 
 
 async def test_webhook_for_request_is_incomplete(end: End) -> None:

@@ -84,8 +84,8 @@ def system(side: Side, script: Script, clock: HandClock | None = None, **limits:
 
 
 def call(**changes: Any) -> Call:
-    given = {"operation": "write", "method": "PUT", "route": "/x/{id}", "path": "/x/7", "until": 20.0}
-    return Call(**(given | changes))
+    defaults = {"operation": "write", "method": "PUT", "route": "/x/{id}", "path": "/x/7", "until": 20.0}
+    return Call(**(defaults | changes))
 
 
 async def error_of(http: Http, **changes: Any) -> MedmostError:
@@ -160,9 +160,9 @@ def test_retry_after_is_seconds_or_a_date(header, seconds) -> None:
 
 
 def test_clock_skew_does_not_extend_retry_after() -> None:
-    told = "Mon, 23 Nov 2026 09:00:30 GMT"
-    assert error_mapping.retry_after(told, HandClock().now(), "Mon, 23 Nov 2026 09:00:00 GMT") == 30
-    assert error_mapping.retry_after(told, HandClock().now(), "no date") == error_mapping.LONGEST_WISH
+    retry_at = "Mon, 23 Nov 2026 09:00:30 GMT"
+    assert error_mapping.retry_after(retry_at, HandClock().now(), "Mon, 23 Nov 2026 09:00:00 GMT") == 30
+    assert error_mapping.retry_after(retry_at, HandClock().now(), "no date") == error_mapping.LONGEST_WISH
 
 
 @pytest.mark.parametrize(
@@ -254,7 +254,7 @@ async def test_concurrent_token_rejections_renew_once(side) -> None:
     tokens = Tokens(HandClock())
     http.authorise(tokens.keeper)
     answers = await asyncio.gather(*(http.call(call()) for _ in range(30)))
-    assert {one.status for one in answers} == {200}
+    assert {outcome.status for outcome in answers} == {200}
     assert tokens.issued == 2
 
 
@@ -479,10 +479,10 @@ async def test_oversized_response_error_names_setting(monkeypatch: pytest.Monkey
 @pytest.mark.parametrize(("body", "shown"), [(None, None), (b"{}", "application/json")])
 async def test_only_a_body_has_a_content_type(body: bytes | None, shown: str | None) -> None:
     """A server may respond with 415 to a POST that has a content type but no body."""
-    seen: list[str | None] = []
+    received: list[str | None] = []
 
     async def serve(request: aiohttp.web.BaseRequest) -> aiohttp.web.Response:
-        seen.append(request.headers.get("Content-Type"))
+        received.append(request.headers.get("Content-Type"))
         return aiohttp.web.Response(text="{}", content_type="application/json")
 
     runner = aiohttp.web.ServerRunner(aiohttp.web.Server(serve))
@@ -497,15 +497,15 @@ async def test_only_a_body_has_a_content_type(body: bytes | None, shown: str | N
     await http.call(call(method="POST", body=body))
     await http.close()
     await runner.cleanup()
-    assert seen == [shown]
+    assert received == [shown]
 
 
 async def test_request_on_dropped_keepalive_connection_is_not_repeated() -> None:
     """By default, aiohttp resends a PUT if a keep-alive connection drops before the response."""
-    seen: list[str] = []
+    received: list[str] = []
 
     async def serve(request: aiohttp.web.Request) -> aiohttp.web.Response:
-        seen.append(request.method)
+        received.append(request.method)
         if request.method == "PUT":
             assert request.transport is not None
             request.transport.abort()
@@ -518,17 +518,17 @@ async def test_request_on_dropped_keepalive_connection_is_not_repeated() -> None
     port = unused_port()
     await aiohttp.web.TCPSite(runner, "127.0.0.1", port).start()
     transport = AiohttpTransport(connections=1, connect=3)
-    asked = [
+    requests = [
         HttpRequest(method=m, url=f"http://127.0.0.1:{port}/x", headers={}, body=None, timeout=5)
         for m in ("GET", "PUT")
     ]
-    await transport(asked[0])
+    await transport(requests[0])
     with pytest.raises(NoAnswer) as caught:
-        await transport(asked[1])
+        await transport(requests[1])
     await transport.close()
     await runner.cleanup()
     assert caught.value.arrived
-    assert seen == ["GET", "PUT"]
+    assert received == ["GET", "PUT"]
 
 
 def test_response_object_accepts_problem_json() -> None:

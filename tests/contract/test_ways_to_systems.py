@@ -47,8 +47,8 @@ class Centre:
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.key = folder, ec.generate_private_key(ec.SECP256R1())
-        made = self._made(named("Centre"), self.key.public_key(), NOW + timedelta(days=30))
-        self.certificate = made.add_extension(x509.BasicConstraints(True, None), True).sign(
+        builder = self._made(named("Centre"), self.key.public_key(), NOW + timedelta(days=30))
+        self.certificate = builder.add_extension(x509.BasicConstraints(True, None), True).sign(
             self.key, hashes.SHA256()
         )
         self.file = folder / "centre.cer"
@@ -63,8 +63,8 @@ class Centre:
     def serving(self, address: str = "127.0.0.1", ends: datetime = NOW + timedelta(days=3)) -> ssl.SSLContext:
         key = ec.generate_private_key(ec.SECP256R1())
         names = x509.SubjectAlternativeName([x509.IPAddress(IPv4Address(address))])
-        made = self._made(named("server"), key.public_key(), ends).add_extension(names, False)
-        certificate = made.sign(self.key, hashes.SHA256())
+        builder = self._made(named("server"), key.public_key(), ends).add_extension(names, False)
+        certificate = builder.sign(self.key, hashes.SHA256())
         file = self.folder / "server.pem"
         private = key.private_bytes(PEM, serialization.PrivateFormat.PKCS8, PLAIN)
         file.write_bytes(private + certificate.public_bytes(PEM))
@@ -148,16 +148,16 @@ async def proxy(credentials: str, seen: list[str]) -> AsyncIterator[int]:
         writer.close()
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        asked = (await reader.readuntil(b"\r\n\r\n")).decode()
-        seen.append(asked.split()[1])
-        if base64.b64encode(credentials.encode()).decode() not in asked:
+        request_head = (await reader.readuntil(b"\r\n\r\n")).decode()
+        seen.append(request_head.split()[1])
+        if base64.b64encode(credentials.encode()).decode() not in request_head:
             writer.write(b"HTTP/1.1 407 Proxy Authentication Required\r\nContent-Length: 0\r\n\r\n")
             writer.close()
             return
         host, _, port = seen[-1].rpartition(":")
-        there, out = await asyncio.open_connection(host, int(port))
+        upstream, out = await asyncio.open_connection(host, int(port))
         writer.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
-        await asyncio.gather(carry(reader, out), carry(there, writer), return_exceptions=True)
+        await asyncio.gather(carry(reader, out), carry(upstream, writer), return_exceptions=True)
 
     listening = await asyncio.start_server(serve, "127.0.0.1", 0)
     yield listening.sockets[0].getsockname()[1]
@@ -165,13 +165,13 @@ async def proxy(credentials: str, seen: list[str]) -> AsyncIterator[int]:
 
 
 async def test_a_system_is_reached_through_a_proxy(centre: Centre) -> None:
-    seen: list[str] = []
-    async with server(centre.serving()) as port, proxy("clinic:p@ss/слово", seen) as way:
+    received: list[str] = []
+    async with server(centre.serving()) as port, proxy("clinic:p@ss/слово", received) as way:
         address = f"http://clinic@127.0.0.1:{way}"
         assert await asked(port, proxy=address, password="p@ss/слово", ca=str(centre.file)) == 200
         with pytest.raises(NoAnswer) as met:
             await asked(port, proxy=address, password="wrong", ca=str(centre.file))
-    assert seen == [f"127.0.0.1:{port}"] * 2
+    assert received == [f"127.0.0.1:{port}"] * 2
     assert not met.value.arrived
     assert met.value.obstacle is not None
     assert met.value.obstacle.code == "MM-SYS-PROXY"
@@ -222,19 +222,19 @@ async def test_login_uses_pkce_if_enabled(pkce: bool) -> None:
 
 async def test_openid_unknown_issuer_is_reported_and_can_be_trusted(centre: Centre) -> None:
     async with server(centre.serving()) as port:
-        for ca, said in (("", "does not trust the issuer"), (str(centre.file), "is unavailable")):
+        for ca, message in (("", "does not trust the issuer"), (str(centre.file), "is unavailable")):
             ours = OpenId(issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=ca)
-            with pytest.raises(MedmostError, match=said):  # with the CA, it connects but returns {}
+            with pytest.raises(MedmostError, match=message):  # with the CA, it connects but returns {}
                 await Provider(ours, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
 
 
 async def test_the_openid_provider_is_reached_through_a_proxy(centre: Centre) -> None:
-    seen: list[str] = []
-    async with server(centre.serving()) as port, proxy("clinic:secret", seen) as way:
+    received: list[str] = []
+    async with server(centre.serving()) as port, proxy("clinic:secret", received) as way:
         ours = OpenId(
             issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=str(centre.file),
             proxy=f"http://clinic@127.0.0.1:{way}", proxy_password="secret",
         )  # fmt: skip
         with pytest.raises(MedmostError, match="is unavailable"):  # it connects but returns {}
             await Provider(ours, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
-    assert f"127.0.0.1:{port}" in seen
+    assert f"127.0.0.1:{port}" in received

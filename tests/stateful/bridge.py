@@ -137,15 +137,17 @@ class Bridge:
         async def look() -> None:
             found = await self.systems[side].read(kind, ref)
             if found is not None:
-                seen = [self.context.map_observation(found)]
-                await self.database.write(lambda tx: ingest_mapped(tx, self.context, seen, act="webhook"))
+                observations = [self.context.map_observation(found)]
+                await self.database.write(
+                    lambda tx: ingest_mapped(tx, self.context, observations, act="webhook")
+                )
 
         self.run(_forgiven(look()))
 
     def reads_left_over(self, side: Side) -> None:
         """Read the records that are pending a read, requesting each at most once."""
-        asked: set[tuple[str, str]] = set()
-        while self.run(self.engine._read_pending_records(side, asked)):
+        attempted: set[tuple[str, str]] = set()
+        while self.run(self.engine._read_pending_records(side, attempted)):
             continue
 
     def delivers(self, side: Side) -> None:
@@ -203,8 +205,8 @@ class Bridge:
             self.run(operate(self.app, "brakes.release", {"ids": [row["id"]]}))  # type: ignore[arg-type]  # as above
 
     def links(self, policy: str) -> None:
-        given = {"account": f"oid-{policy}", "policy_number": policy, "consent": {}, "consent_hash": ""}
-        self.do(lambda tx: links.add(tx, CIPHER, at=self.clock.now(), **given))
+        arguments = {"account": f"oid-{policy}", "policy_number": policy, "consent": {}, "consent_hash": ""}
+        self.do(lambda tx: links.add(tx, CIPHER, at=self.clock.now(), **arguments))
         patients = [links.patient_index(CIPHER, policy)]
         self.run(_forgiven(read_backlog(self.context, self.database, self.engine.pollers, patients)))
 
@@ -221,7 +223,7 @@ class Bridge:
     def _doubled(self) -> list[str]:
         found = []
         for side, system in self.systems.items():
-            keys = Counter(one.key for one in system.written() if one.key)
+            keys = Counter(effect.key for effect in system.written() if effect.key)
             found += [
                 f"{side}: key {key} took effect {times} times" for key, times in keys.items() if times > 1
             ]

@@ -114,7 +114,7 @@ class AnythingHappens(RuleBasedStateMachine):
             read(side, "policy", self.bridge.systems[side].doc("policy", ref))
             for ref in self.bridge.systems[side].refs("policy")
         ]
-        assume(policy not in {one.get("policy_number") for one in known})
+        assume(policy not in {visit.get("policy_number") for visit in known})
         self.enters("policy", side, policy)
 
     @rule(side=sides, policy=patients)
@@ -326,7 +326,7 @@ class AnythingHappens(RuleBasedStateMachine):
     @invariant()
     def nothing_personal_crosses_without_a_link(self) -> None:
         gosuslugi = self.bridge.systems[Side.GOSUSLUGI]
-        ours = {one.ref for one in gosuslugi.written() if one.op == "create"}
+        ours = {effect.ref for effect in gosuslugi.written() if effect.op == "create"}
         for kind in ("visit", "result", "vaccination"):
             for ref in ours & set(gosuslugi.refs(kind)):
                 assert read(Side.GOSUSLUGI, kind, gosuslugi.doc(kind, ref)).get("policy_number") != UNLINKED
@@ -396,7 +396,7 @@ class AnythingHappens(RuleBasedStateMachine):
         found = []
         for kind in KINDS:
             mapping = MAPPINGS[kind].kind
-            shown: dict[Side, dict[str, list[dict[str, Any]]]] = {side: defaultdict(list) for side in BOTH}
+            by_side: dict[Side, dict[str, list[dict[str, Any]]]] = {side: defaultdict(list) for side in BOTH}
             for side, system in self.bridge.systems.items():
                 for ref in system.refs(kind):
                     fields = read(side, kind, system.doc(kind, ref))
@@ -408,19 +408,24 @@ class AnythingHappens(RuleBasedStateMachine):
                         and not is_rejected_record(mapping, fields)
                         and not mapping.key_released(fields)
                     ):
-                        shown[side][key].append(fields)
+                        by_side[side][key].append(fields)
             held = self.held(kind)
-            for key in shown[Side.EMIAS].keys() | shown[Side.GOSUSLUGI].keys():
-                here, there = shown[Side.EMIAS].get(key, []), shown[Side.GOSUSLUGI].get(key, [])
+            for key in by_side[Side.EMIAS].keys() | by_side[Side.GOSUSLUGI].keys():
+                at_emias, at_gosuslugi = (
+                    by_side[Side.EMIAS].get(key, []),
+                    by_side[Side.GOSUSLUGI].get(key, []),
+                )
                 if key in held:
                     continue
-                if len(here) != 1 or len(there) != 1:
-                    found.append(f"{kind} {key}: {len(here)} at EMIAS, {len(there)} at Gosuslugi")
+                if len(at_emias) != 1 or len(at_gosuslugi) != 1:
+                    found.append(f"{kind} {key}: {len(at_emias)} at EMIAS, {len(at_gosuslugi)} at Gosuslugi")
                 else:
                     names = [
-                        one.name for one in mapping.fields if one.only is None and one.style is not Style.GROW
+                        mapped_field.name
+                        for mapped_field in mapping.fields
+                        if mapped_field.only is None and mapped_field.style is not Style.GROW
                     ]
-                    unlike = [name for name in names if here[0].get(name) != there[0].get(name)]
+                    unlike = [name for name in names if at_emias[0].get(name) != at_gosuslugi[0].get(name)]
                     if unlike:
                         found.append(f"{kind} {key}: {unlike} differ")
         return found
@@ -452,6 +457,8 @@ def test_invariants_hold_for_any_sequence_of_events() -> None:
 
 def test_state_machine_covers_key_events() -> None:
     """Check that the runs included writes, conflicts, rejections and synchronized pairs."""
-    rules = [name for name, one in vars(AnythingHappens).items() if hasattr(one, "hypothesis_stateful_rule")]
+    rules = [
+        name for name, member in vars(AnythingHappens).items() if hasattr(member, "hypothesis_stateful_rule")
+    ]
     assert len(rules) >= 25
     assert all(WORK[what] > 0 for what in ("writes", "conflicts", "refused", "levels")), WORK

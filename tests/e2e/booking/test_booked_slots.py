@@ -25,26 +25,26 @@ async def _reads_single_records(here: Town) -> None:
 
 
 async def test_booked_slot_is_read_immediately(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        await here.links(PATIENT)
+    async with town(tmp_path) as env:
+        await env.links(PATIENT)
         for kind in ("organization", "schedule", "slot", "policy"):
-            here.emias.put(kind, dict(here.context.mappings[kind].rule.sample.emias))
-        await here.settles()
-        (slot,), (shown,) = here.emias.refs("slot"), here.gosuslugi.refs("slot")
-        assert here.gosuslugi.doc("slot", shown)["Состояние"] == "Свободно"
-        visit = dict(here.context.mappings["visit"].rule.sample.gosuslugi)
-        ref = here.gosuslugi.put("visit", visit)
-        here.emias.edit("slot", slot, status="BUSY")
-        await _carries_visit(here)
-        assert len(here.emias.refs("visit")) == 1
-        await _reads_single_records(here)
-        assert here.gosuslugi.doc("slot", shown)["Состояние"] == "Занято"
+            env.emias.put(kind, dict(env.context.mappings[kind].rule.sample.emias))
+        await env.settles()
+        (slot,), (portal_slot,) = env.emias.refs("slot"), env.gosuslugi.refs("slot")
+        assert env.gosuslugi.doc("slot", portal_slot)["Состояние"] == "Свободно"
+        visit = dict(env.context.mappings["visit"].rule.sample.gosuslugi)
+        ref = env.gosuslugi.put("visit", visit)
+        env.emias.edit("slot", slot, status="BUSY")
+        await _carries_visit(env)
+        assert len(env.emias.refs("visit")) == 1
+        await _reads_single_records(env)
+        assert env.gosuslugi.doc("slot", portal_slot)["Состояние"] == "Занято"
 
-        here.emias.edit("slot", slot, status="FREE")
-        here.gosuslugi.edit("visit", ref, **{"Статус записи": "Отменена"})
-        await _carries_visit(here)
-        await _reads_single_records(here)
-        assert here.gosuslugi.doc("slot", shown)["Состояние"] == "Свободно"
+        env.emias.edit("slot", slot, status="FREE")
+        env.gosuslugi.edit("visit", ref, **{"Статус записи": "Отменена"})
+        await _carries_visit(env)
+        await _reads_single_records(env)
+        assert env.gosuslugi.doc("slot", portal_slot)["Состояние"] == "Свободно"
 
 
 @pytest.mark.parametrize("linked", [True, False])
@@ -62,11 +62,11 @@ async def test_slot_booked_by_clinic_is_read_immediately(tmp_path: Path, end: st
         for kind in ("organization", "schedule", "slot", "policy"):
             here.emias.put(kind, dict(here.context.mappings[kind].rule.sample.emias))
         await here.settles()
-        (slot,), (shown,) = here.emias.refs("slot"), here.gosuslugi.refs("slot")
+        (slot,), (portal_slot,) = here.emias.refs("slot"), here.gosuslugi.refs("slot")
         here.emias.edit("slot", slot, status="BUSY")
         visit = here.emias.put("visit", dict(here.context.mappings["visit"].rule.sample.emias))
         await reads_visits(here)
-        assert here.gosuslugi.doc("slot", shown)["Состояние"] == "Занято"
+        assert here.gosuslugi.doc("slot", portal_slot)["Состояние"] == "Занято"
 
         here.emias.edit("slot", slot, status="FREE")
         if end == "cancelled":
@@ -75,4 +75,4 @@ async def test_slot_booked_by_clinic_is_read_immediately(tmp_path: Path, end: st
             here.emias.remove("visit", visit)
         await reads_visits(here)
         known = linked or end == "cancelled"  # the time of an unlinked deleted visit is unknown
-        assert here.gosuslugi.doc("slot", shown)["Состояние"] == ("Свободно" if known else "Занято")
+        assert here.gosuslugi.doc("slot", portal_slot)["Состояние"] == ("Свободно" if known else "Занято")

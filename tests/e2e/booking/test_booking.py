@@ -26,12 +26,12 @@ async def test_booking_and_cancellation_work_and_abandoned_booking_is_undone(tmp
         first, second, *_ = await hub.free_times()
         booked = await hub.call("CreateAppointment", f"<Slot_Id>{first}</Slot_Id>")
         assert booked.findtext(".//{*}Status_Code") == "SUCCESS", etree.tostring(booked, encoding="unicode")
-        (made,) = set(await visits(systems)) - before
-        assert (await visits(systems))[made]["status"] == "BOOKED"
+        (created_ref,) = set(await visits(systems)) - before
+        assert (await visits(systems))[created_ref]["status"] == "BOOKED"
         booking = f"<Book_Id_Mis>{booked.findtext('.//{*}Book_Id_Mis')}</Book_Id_Mis>"
         cancelled = await hub.call("CancelAppointment", booking)
         assert cancelled.findtext(".//{*}Status_Code") == "SUCCESS"
-        assert (await visits(systems))[made]["status"] == "CANCELLED"
+        assert (await visits(systems))[created_ref]["status"] == "CANCELLED"
 
         await systems.faults(
             "emias", {"method": "POST", "collection": "visits", "effect": "latency", "ms": 3000}
@@ -40,14 +40,18 @@ async def test_booking_and_cancellation_work_and_abandoned_booking_is_undone(tmp
             await hub.call("CreateAppointment", f"<Slot_Id>{second}</Slot_Id>", seconds=1)
 
         async def taken_back() -> bool:
-            fresh = [one for ref, one in (await visits(systems)).items() if ref not in before and ref != made]
-            return bool(fresh) and all(one["status"] in ("REJECTED", "CANCELLED") for one in fresh)
+            fresh = [
+                visit
+                for ref, visit in (await visits(systems)).items()
+                if ref not in before and ref != created_ref
+            ]
+            return bool(fresh) and all(visit["status"] in ("REJECTED", "CANCELLED") for visit in fresh)
 
         await until(taken_back, "the visit that nobody heard of is called off", 30)
-        shown = await ask(systems, "bookings.show")
-        counts = {(one["act"], one["outcome"]): one["number"] for one in shown["counts"]}
+        summary = await ask(systems, "bookings.show")
+        counts = {(entry["act"], entry["outcome"]): entry["number"] for entry in summary["counts"]}
         assert counts == {("book", "done"): 1, ("cancel", "done"): 1, ("book", "hung_up"): 1}
-        assert shown["called_off"] == 1
+        assert summary["called_off"] == 1
         assert "Госуслуги не дождались ответа" in await page_of(running, systems)
 
 
@@ -94,8 +98,10 @@ async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> Non
         await systems.faults("emias")
 
         async def called_off() -> bool:
-            made = [one for ref, one in (await visits(systems)).items() if ref not in before]
-            return bool(made) and all(one["status"] in ("REJECTED", "CANCELLED") for one in made)
+            new_visits = [visit for ref, visit in (await visits(systems)).items() if ref not in before]
+            return bool(new_visits) and all(
+                observation["status"] in ("REJECTED", "CANCELLED") for observation in new_visits
+            )
 
         async with medmost(systems, poll=(1, 2), **BY_HUB):
             await until(called_off, "the visit that nobody heard of is called off", 60)
@@ -105,9 +111,9 @@ async def page_of(running: Running, systems: Systems) -> str:
     """Return the console's systems page as an operator sees it."""
     await ask(systems, "user.add", name="ann", role="operator", password="Stand-pult-1")
     login = {"name": "ann", "password": "Stand-pult-1"}
-    async with running.session.post(f"{running.url}/api/v1/session", json=login) as answer:
-        token = (await answer.json())["token"]
+    async with running.session.post(f"{running.url}/api/v1/session", json=login) as response:
+        token = (await response.json())["token"]
     headers = {"Authorization": f"Bearer {token}", "Accept": "text/html"}
-    async with running.session.get(f"{running.url}/systems", headers=headers) as answer:
-        assert answer.status == 200
-        return await answer.text()
+    async with running.session.get(f"{running.url}/systems", headers=headers) as response:
+        assert response.status == 200
+        return await response.text()

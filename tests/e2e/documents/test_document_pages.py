@@ -39,17 +39,17 @@ async def waiting_document(here: Office) -> int:
     town, drafts = here.town, here.app.drafts
     await anna_arrives(town)
     mapping = mappings()["result"]
-    shown = mapping.rule.sample.shown(Side.EMIAS) | {
+    result_doc = mapping.rule.sample.shown(Side.EMIAS) | {
         "policyNumber": ANNA,
         "lpuOid": "1.2.643.5.1.13.13.12.2.77.10425",
     }
-    town.emias.put("result", shown)
+    town.emias.put("result", result_doc)
     await town.settles()
     anna = links.patient_index(town.context.cipher, ANNA)
 
     def keep(tx: Any) -> int:
-        for one in samples().values():
-            take_in(tx, town.context, one, "anna")
+        for sample in samples().values():
+            take_in(tx, town.context, sample, "anna")
         (row,) = pairs.by_ids(tx, town.context.cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
         file = drafts.make(tx, row, 1).body or MINIMAL_FILE
         document = StoredDocument(
@@ -67,13 +67,13 @@ async def bring(client: Client, id_: int, signature: bytes) -> tuple[int, str]:
     form = aiohttp.FormData()
     form.add_field("_csrf", client.mark)
     form.add_field("signature", BytesIO(signature), filename="1.sig")
-    async with client.session.post(f"/documents/{id_}/sign", data=form, allow_redirects=False) as answer:
-        return answer.status, await answer.text()
+    async with client.session.post(f"/documents/{id_}/sign", data=form, allow_redirects=False) as response:
+        return response.status, await response.text()
 
 
 async def test_signature_is_uploaded_through_page(tmp_path: Path) -> None:
-    async with office(tmp_path) as here, here.browser("operator") as client:
-        id_ = await waiting_document(here)
+    async with office(tmp_path) as env, env.browser("operator") as client:
+        id_ = await waiting_document(env)
         assert f'data-document="{id_}"' in (await client.ask("GET", "/documents"))[1].decode()
         status, file = await client.ask("GET", f"/documents/{id_}/file")
         assert status == 200
@@ -83,49 +83,49 @@ async def test_signature_is_uploaded_through_page(tmp_path: Path) -> None:
             assert (status, "MM-DOC-SIGNATURE" in page) == (400, True)
         assert (await bring(client, id_, await signer.sign_cms(file)))[0] == 303
         assert "data-document" not in (await client.ask("GET", "/documents"))[1].decode()
-        async with here.browser("viewer") as viewer:
+        async with env.browser("viewer") as viewer:
             assert (await viewer.ask("GET", "/documents"))[0] == 200
             assert (await viewer.ask("GET", f"/documents/{id_}/file"))[0] == 403
 
 
 async def test_withdrawn_consent_blocks_access_to_registered_file(tmp_path: Path) -> None:
-    async with office(tmp_path) as here, here.browser("operator") as client:
-        id_ = await waiting_document(here)
-        cipher = here.town.context.cipher
+    async with office(tmp_path) as env, env.browser("operator") as client:
+        id_ = await waiting_document(env)
+        cipher = env.town.context.cipher
 
         def register(tx: Any) -> None:
             document = documents.by_id(tx, cipher, id_)
             assert document is not None
             documents.save(tx, cipher, msgspec.structs.replace(document, state=DocumentState.REGISTERED))
 
-        await here.town.database.write(register)
+        await env.town.database.write(register)
         assert (await client.ask("GET", f"/documents/{id_}/file"))[0] == 200
-        (link,) = await here.town.database.read(lambda tx: links.list_all(tx, cipher))
-        await here.town.database.write(lambda tx: close_link(tx, here.town.context, link.id, "anna"))
+        (link,) = await env.town.database.read(lambda tx: links.list_all(tx, cipher))
+        await env.town.database.write(lambda tx: close_link(tx, env.town.context, link.id, "anna"))
         for address in (f"/documents/{id_}/file", f"/api/v1/documents/{id_}"):
-            status, answer = await client.ask("GET", address)
-            assert (status, answer["code"], "file" in answer) == (403, "MM-DOC-CONSENT", False)
+            status, response = await client.ask("GET", address)
+            assert (status, response["code"], "file" in response) == (403, "MM-DOC-CONSENT", False)
         assert 'data-withheld="1"' in (await client.ask("GET", "/documents"))[1].decode()
 
 
 async def test_records_are_checked_before_documents_exist(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        await waiting_document(here)
-        checked = await check_documents(here.app, CheckDocuments())
+    async with office(tmp_path) as env:
+        await waiting_document(env)
+        checked = await check_documents(env.app, CheckDocuments())
         assert (checked.whole, checked.lacking) == (0, 1)
         assert {lack.kind for lack in checked.lacks} == {"result"}
         assert all(lack.records == 1 and lack.why["ru"] for lack in checked.lacks)
 
 
 async def test_shadow_stage_page_lists_missing_document_fields(tmp_path: Path) -> None:
-    async with office(tmp_path) as here, here.browser("viewer") as client:
+    async with office(tmp_path) as env, env.browser("viewer") as client:
 
         def plan(tx: Any) -> None:
             stages.set_stage(tx, "result", "shadow")
             lacks = [{"ru": "Врач, СНИЛС: нет значения", "en": "Doctor, SNILS: none", "records": 3}]
-            told = {"at": 0.0, "whole": 5, "lacking": 3, "lacks": lacks}
-            set_setting(tx, f"{KEPT}.result", json.dumps(told))
+            summary = {"at": 0.0, "whole": 5, "lacking": 3, "lacks": lacks}
+            set_setting(tx, f"{KEPT}.result", json.dumps(summary))
 
-        await here.town.database.write(plan)
+        await env.town.database.write(plan)
         status, page = await client.ask("GET", "/gates/result")
         assert (status, "Врач, СНИЛС: нет значения" in page.decode()) == (200, True)

@@ -20,8 +20,8 @@ SETTINGS = "MEDMOST_SYSTEMS__GOSUSLUGI__"
 
 
 async def listed(systems: Systems, state: str) -> list[dict[str, Any]]:
-    answer = await command(systems, "documents", "list", "--state", state, "--json")
-    return list(answer.json()["rows"])
+    result = await command(systems, "documents", "list", "--state", state, "--json")
+    return list(result.json()["rows"])
 
 
 async def sign(systems: Systems, folder: Path, document: dict[str, Any]) -> None:
@@ -42,12 +42,12 @@ async def test_running_medmost_registers_a_signed_document(tmp_path: Path) -> No
 
     async def emdr(request: web.Request) -> web.Response:
         asked = HttpRequest(method="POST", url="", headers={}, body=await request.read(), timeout=1)
-        answer = await register(asked)
-        return web.Response(body=answer.body, status=answer.status)
+        response = await register(asked)
+        return web.Response(body=response.body, status=response.status)
 
-    there = web.Application()
-    there.router.add_post("/emdr", emdr)
-    async with TestServer(there) as server, stand(tmp_path, people=10) as systems:
+    remd_app = web.Application()
+    remd_app.router.add_post("/emdr", emdr)
+    async with TestServer(remd_app) as server, stand(tmp_path, people=10) as systems:
         await link_everyone(systems)
         settings = {
             f"{SETTINGS}CHANNELS__RESULT": "remd",
@@ -81,8 +81,8 @@ def door_of(running: Running) -> Any:
             aiohttp.ClientSession() as session,
             session.post(
                 f"{running.url}/remd", data=call.body, headers={"Content-Type": "text/xml"}
-            ) as answer,
+            ) as response,
         ):
-            return HttpAnswer(answer.status, answer.content_type, await answer.read())
+            return HttpAnswer(response.status, response.content_type, await response.read())
 
     return door

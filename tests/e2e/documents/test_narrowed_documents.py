@@ -16,44 +16,44 @@ async def listed(here: Office, **filters: Any) -> list[int]:
 
 
 async def test_documents_can_be_filtered(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        first, second, third = await three_documents(here)
-        assert await listed(here) == [first, second, third]
-        assert await listed(here, clinic=CLINICS[0]) == [first, third]
-        assert await listed(here, doctor="звер") == await listed(here, doctor=ZVEREV) == [first, second]
-        assert await listed(here, doctor="Nobody") == []
-        assert await listed(here, since=DAY, before=2 * DAY) == [second]
-        assert await listed(here, kind="vaccination") == []
-        assert await listed(here, clinic=CLINICS[0], doctor="Лисин", since=DAY) == [third]
-        assert await listed(here, after=first, limit=1) == [second]
-        (policy,) = (await here.does("pairs.find", policy_number=ANNA))[1][:1]
-        assert await listed(here, patient=policy["pair"]) == [first, second, third]
-        assert await listed(here, patient=0) == []
+    async with office(tmp_path) as env:
+        first, second, third = await three_documents(env)
+        assert await listed(env) == [first, second, third]
+        assert await listed(env, clinic=CLINICS[0]) == [first, third]
+        assert await listed(env, doctor="звер") == await listed(env, doctor=ZVEREV) == [first, second]
+        assert await listed(env, doctor="Nobody") == []
+        assert await listed(env, since=DAY, before=2 * DAY) == [second]
+        assert await listed(env, kind="vaccination") == []
+        assert await listed(env, clinic=CLINICS[0], doctor="Лисин", since=DAY) == [third]
+        assert await listed(env, after=first, limit=1) == [second]
+        (policy,) = (await env.does("pairs.find", policy_number=ANNA))[1][:1]
+        assert await listed(env, patient=policy["pair"]) == [first, second, third]
+        assert await listed(env, patient=0) == []
 
 
 async def test_clinics_are_indexed_after_upgrade(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        first, _, third = await three_documents(here)
+    async with office(tmp_path) as env:
+        first, _, third = await three_documents(env)
 
         def forget(tx: Any) -> None:
             tx.execute("DELETE FROM record_clinic")
             tx.execute("DELETE FROM setting WHERE name = ?", (INDEXED_SETTING,))
 
-        await here.town.database.write(forget)
-        assert await listed(here, clinic=CLINICS[0]) == []
-        await prepare_clinics(here.town.context, here.town.database)
-        assert await listed(here, clinic=CLINICS[0]) == [first, third]
+        await env.town.database.write(forget)
+        assert await listed(env, clinic=CLINICS[0]) == []
+        await prepare_clinics(env.town.context, env.town.database)
+        assert await listed(env, clinic=CLINICS[0]) == [first, third]
 
 
 async def test_document_search_redirects_to_url_with_filters(tmp_path: Path) -> None:
-    async with office(tmp_path) as here, here.browser("operator") as client:
-        ids = await three_documents(here)
+    async with office(tmp_path) as env, env.browser("operator") as client:
+        ids = await three_documents(env)
         form = {"text": ANNA, "_csrf": client.mark}
         address = f"/documents/search?clinic={CLINICS[0]}&kind=result"
-        async with client.session.post(address, data=form) as answer:
-            page = await answer.text()
-            asked = dict(answer.url.query)
-        assert (asked.pop("patient").isdigit(), asked) == (
+        async with client.session.post(address, data=form) as response:
+            page = await response.text()
+            query = dict(response.url.query)
+        assert (query.pop("patient").isdigit(), query) == (
             True,
             {"state": "unsigned", "clinic": CLINICS[0], "kind": "result"},
         )
@@ -66,16 +66,16 @@ async def test_document_search_redirects_to_url_with_filters(tmp_path: Path) -> 
 
 
 async def test_consents_can_be_filtered(tmp_path: Path) -> None:
-    async with office(tmp_path) as here, here.browser("link-officer") as client:
+    async with office(tmp_path) as env, env.browser("link-officer") as client:
         people = [policy(number) for number in range(3)]
-        for one, clinic in zip(people, (*CLINICS, CLINICS[0]), strict=True):
-            here.town.emias.put("policy", one | {"attachment": {"lpuOid": clinic}})
-        await here.town.settles()
+        for citizen, clinic in zip(people, (*CLINICS, CLINICS[0]), strict=True):
+            env.town.emias.put("policy", citizen | {"attachment": {"lpuOid": clinic}})
+        await env.town.settles()
         rows = [
-            {"oid": f"{1000 + at}", "policy_number": one["policyNumber"], "consent": {"paper": "№ 1"}}
-            for at, one in enumerate(people)
+            {"oid": f"{1000 + at}", "policy_number": citizen["policyNumber"], "consent": {"paper": "№ 1"}}
+            for at, citizen in enumerate(people)
         ]
-        linked = (await here.does("link.import", rows=rows))[1]["linked"]
+        linked = (await env.does("link.import", rows=rows))[1]["linked"]
         assert len(linked) == 3
 
         async def consents(query: str) -> list[int]:
@@ -89,7 +89,7 @@ async def test_consents_can_be_filtered(tmp_path: Path) -> None:
         assert await consents(f"clinic={CLINICS[0]}&state=active&limit=5") == [linked[2]]
         assert await consents(f"patient={linked[1]}") == [linked[1]]
         assert await consents("patient=0") == []
-        now = here.town.context.clock.now()
+        now = env.town.context.clock.now()
         assert (await consents(f"since={now + 60}"), await consents(f"before={now + 60}")) == ([], linked)
         page = (await client.ask("GET", f"/links?state=active&clinic={CLINICS[0]}"))[1].decode()
         assert page.count("data-link=") == 1

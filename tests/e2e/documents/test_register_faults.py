@@ -22,7 +22,11 @@ FAULTS = [
 async def test_lab_result_is_registered_despite_remd_faults(tmp_path: Path) -> None:
     """Inject different faults for each version of one lab result."""
     async with stand(tmp_path, people=10, arguments=["--documents"]) as systems:
-        logins = {one["policy_number"]: one["login"] for one in await systems.people() if one["trusted"]}
+        logins = {
+            citizen["policy_number"]: citizen["login"]
+            for citizen in await systems.people()
+            if citizen["trusted"]
+        }
         results = (await analyses(systems)).items()
         ref, patient = next((ref, patient) for ref, patient in results if patient in logins)
         await link_everyone(systems, logins.keys() - {patient})

@@ -16,12 +16,13 @@ from support.e2e.processes import command, link_everyone, medmost, stand, until
 async def test_lab_result_appears_on_portal_as_document(tmp_path: Path) -> None:
     rules = ["--semd-rules", str(FOLDER)] if FOLDER.is_dir() else []
     async with stand(tmp_path, people=10, arguments=["--documents", *rules]) as systems:
-        linked = {one["policy_number"]: one["login"] for one in await link_everyone(systems)}
+        linked = {citizen["policy_number"]: citizen["login"] for citizen in await link_everyone(systems)}
         results = await systems.export("emias", "results")
         ref, result = next(
-            (ref, one)
-            for ref, one in results.items()
-            if (one.get("status"), one.get("type")) == ("FINAL", "LAB") and one["policyNumber"] in linked
+            (ref, record)
+            for ref, record in results.items()
+            if (record.get("status"), record.get("type")) == ("FINAL", "LAB")
+            and record["policyNumber"] in linked
         )
         login = linked[result["policyNumber"]]
 

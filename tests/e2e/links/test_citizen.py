@@ -54,33 +54,38 @@ async def place(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Place
         await webhooks_arrive(systems)
         people = await systems.people()
         known = {
-            one["policyNumber"]
-            for one in (await systems.export("emias", "policies")).values()
-            if "policyNumber" in one
+            record["policyNumber"]
+            for record in (await systems.export("emias", "policies")).values()
+            if "policyNumber" in record
         }
         free = [
-            one
-            for one in people
-            if one["trusted"] and one["age"] >= 18 and not one["planted"] and one["policy_number"] in known
+            citizen
+            for citizen in people
+            if citizen["trusted"]
+            and citizen["age"] >= 18
+            and not citizen["planted"]
+            and citizen["policy_number"] in known
         ]
         yield Place(systems, running, free)
 
 
 async def linked(place: Place) -> list[Body]:
-    return [one for one in await ask(place.systems, "link.list", values=True) if one["state"] == "active"]
+    return [
+        entry for entry in await ask(place.systems, "link.list", values=True) if entry["state"] == "active"
+    ]
 
 
 async def test_parent_links_the_childs_policy(place: Place) -> None:
     """Seed 6 includes a parent regardless of the current date."""
     async with place.browser() as browser:
         for parent in place.free:
-            shown = await browser.enters(parent)
-            if "ребёнок" in shown.text:
+            page = await browser.enters(parent)
+            if "ребёнок" in page.text:
                 break
         else:
             pytest.fail("nobody of this town has a child: choose another seed")
         place.free.remove(parent)
-        states = re.findall(r'data-state="(\w+)"', shown.text)
+        states = re.findall(r'data-state="(\w+)"', page.text)
         at = states.index("free", 1)
         done = await browser.agrees(at)
         assert re.findall(r'data-state="(\w+)"', done.text)[at] == "linked"
@@ -95,16 +100,16 @@ async def test_citizen_links_policy_and_records_synchronize(place: Place) -> Non
     async with place.browser() as browser:
         start = await browser.get("/link")
         assert "Войти через Госуслуги" in start.text
-        shown = await browser.enters(citizen, place.systems.urls["gosuslugi"] + "/cabinet")
-        assert shown.url == place.systems.console + "/link"
-        assert 'data-state="free"' in shown.text
-        assert number not in shown.text
-        assert f'href="{place.systems.urls["gosuslugi"]}/cabinet"' in shown.text
+        page = await browser.enters(citizen, place.systems.urls["gosuslugi"] + "/cabinet")
+        assert page.url == place.systems.console + "/link"
+        assert 'data-state="free"' in page.text
+        assert number not in page.text
+        assert f'href="{place.systems.urls["gosuslugi"]}/cabinet"' in page.text
         done = await browser.agrees()
         assert (done.status, done.url) == (200, place.systems.console + "/link?done=linked")
         assert 'data-state="linked"' in done.text
         assert await place.gets_analysis(number)
-        (link,) = [one for one in await linked(place) if one["policy_number"] == number]
+        (link,) = [entry for entry in await linked(place) if entry["policy_number"] == number]
         assert link["oid"] == str(citizen["oid"])
         told = await browser.get("/link/policy", at="0")
         assert 'data-record="both"' in told.text
@@ -115,7 +120,7 @@ async def test_citizen_links_policy_and_records_synchronize(place: Place) -> Non
         assert copy.headers["Content-Disposition"].startswith("attachment")
         assert number in copy.text
         assert '"kind":"result"' in copy.text
-        assert not [one for one in browser.seen if number in one]
+        assert not [visited for visited in browser.seen if number in visited]
 
 
 async def test_withdrawal_stops_the_next_change(place: Place) -> None:
@@ -133,7 +138,7 @@ async def test_withdrawal_stops_the_next_change(place: Place) -> None:
         await webhooks_arrive(place.systems)
         await place.running.quiet()
         written = await place.systems.effects("gosuslugi", before, "medmost")
-        assert [one for one in written if one["collection"] == "results"] == []
+        assert [effect for effect in written if effect["collection"] == "results"] == []
         again = await browser.agrees()
         assert 'data-state="linked"' in again.text
 
@@ -141,12 +146,12 @@ async def test_withdrawal_stops_the_next_change(place: Place) -> None:
 async def test_unverified_account_is_rejected(place: Place) -> None:
     citizen = next(one for one in await place.systems.people() if not one["trusted"])
     async with place.browser() as browser:
-        told = await browser.enters(citizen)
-        assert told.status == 403
-        assert "MM-LINK-UNTRUSTED" in told.text
-        assert "не подтверждена" in told.text
+        page = await browser.enters(citizen)
+        assert page.status == 403
+        assert "MM-LINK-UNTRUSTED" in page.text
+        assert "не подтверждена" in page.text
         assert (await browser.get("/link/consent", at="0")).status == 400
-    assert str(citizen["oid"]) not in [one["oid"] for one in await linked(place)]
+    assert str(citizen["oid"]) not in [entry["oid"] for entry in await linked(place)]
 
 
 async def test_policy_of_another_person_is_rejected_without_details(place: Place) -> None:
@@ -154,22 +159,22 @@ async def test_policy_of_another_person_is_rejected_without_details(place: Place
     citizen = place.citizen()
     number = citizen["policy_number"]
     (policy,) = [
-        one
-        for one in (await place.systems.export("emias", "policies")).values()
-        if one.get("policyNumber") == number
+        record
+        for record in (await place.systems.export("emias", "policies")).values()
+        if record.get("policyNumber") == number
     ]
     other = {"lastName": "Чужой", "firstName": "Некто", "birthDate": "1950-05-05", "snils": None}
     await place.systems.change("emias", "policies", policy["id"], **other)
     async with place.browser() as browser:
         await browser.enters(citizen)
-        told = await browser.agrees()
-        assert told.status == 403
-        assert "MM-LINK-NOT-CONFIRMED" in told.text
-        assert not re.search("дат[аы] рождения|СНИЛС|фамили|1950", told.text)
+        page = await browser.agrees()
+        assert page.status == 403
+        assert "MM-LINK-NOT-CONFIRMED" in page.text
+        assert not re.search("дат[аы] рождения|СНИЛС|фамили|1950", page.text)
         for _ in range(4):
             await browser.agrees()
         assert (await browser.agrees()).status == 429
-    assert number not in [one["policy_number"] for one in await linked(place)]
+    assert number not in [entry["policy_number"] for entry in await linked(place)]
     assert number not in place.running.logged()
 
 
@@ -184,10 +189,14 @@ async def test_forged_forms_and_anonymous_requests_are_rejected(place: Place) ->
         assert (await browser.get("/link/consent", at="99")).status == 400
         for path in ("/link/export", "/link/policy?at=0", "/link/paper?at=0"):
             assert (await stranger.get(path)).status == 400
-        (asked,) = [one for one in browser.seen if one.startswith(f"GET {place.systems.console}/link/esia")]
-        assert (await stranger.get(asked.removeprefix("GET "))).status == 400
-        assert (await browser.get(asked.removeprefix("GET "))).status == 400
-    assert str(citizen["oid"]) not in [one["oid"] for one in await linked(place)]
+        (callback,) = [
+            visited
+            for visited in browser.seen
+            if visited.startswith(f"GET {place.systems.console}/link/esia")
+        ]
+        assert (await stranger.get(callback.removeprefix("GET "))).status == 400
+        assert (await browser.get(callback.removeprefix("GET "))).status == 400
+    assert str(citizen["oid"]) not in [entry["oid"] for entry in await linked(place)]
 
 
 async def test_citizen_cannot_access_another_citizens_policy(place: Place) -> None:
@@ -207,12 +216,12 @@ async def test_citizen_cannot_access_another_citizens_policy(place: Place) -> No
         form = {"at": "0", "mark": mark, "agreed": "yes", "read": "ru", "sha256": "0" * 64}
         for line in routes:
             ask = other.get if line["method"] == "GET" else other.post
-            shown = await ask(line["route"], **form)
-            assert number not in shown.text, line["route"]
-            assert line["method"] == "GET" or shown.status == 400, (
+            page = await ask(line["route"], **form)
+            assert number not in page.text, line["route"]
+            assert line["method"] == "GET" or page.status == 400, (
                 "a CSRF token of another session must be rejected"
             )
-    assert number in [one["policy_number"] for one in await linked(place)]
+    assert number in [entry["policy_number"] for entry in await linked(place)]
 
 
 @pytest.mark.parametrize(
@@ -228,9 +237,9 @@ async def test_citizen_cannot_access_another_citizens_policy(place: Place) -> No
 async def test_return_url_is_restricted_to_gosuslugi(place: Place, wish: str) -> None:
     async with place.browser() as browser:
         assert "evil" not in (await browser.get("/link", **{"return": wish})).text
-        shown = await browser.enters(place.free[0], wish)
-        assert "evil" not in shown.text
-        assert "Вернуться на Госуслуги" not in shown.text
+        page = await browser.enters(place.free[0], wish)
+        assert "evil" not in page.text
+        assert "Вернуться на Госуслуги" not in page.text
 
 
 async def test_new_account_takes_the_policy_over(place: Place) -> None:
@@ -240,7 +249,9 @@ async def test_new_account_takes_the_policy_over(place: Place) -> None:
     async with place.browser() as browser:
         assert 'data-state="free"' in (await browser.enters(citizen)).text
         assert 'data-state="linked"' in (await browser.agrees()).text
-    found = [one["oid"] for one in await linked(place) if one["policy_number"] == citizen["policy_number"]]
+    found = [
+        entry["oid"] for entry in await linked(place) if entry["policy_number"] == citizen["policy_number"]
+    ]
     assert found == [str(citizen["oid"])]
 
 
@@ -249,10 +260,10 @@ async def test_emias_outage_links_nothing_and_shows_error(place: Place) -> None:
     async with place.browser() as browser:
         await browser.enters(citizen)
         await place.systems.faults("emias", {"effect": "status", "code": 503, "path": "/api/v1/*"})
-        told = await browser.agrees()
+        page = await browser.agrees()
         await place.systems.faults("emias")
-        assert told.status == 503
-        assert "Ничего не подключено" in told.text
+        assert page.status == 503
+        assert "Ничего не подключено" in page.text
 
         async def back() -> bool:
             return 'data-state="linked"' in (await browser.agrees()).text
@@ -264,14 +275,14 @@ async def test_paper_consent_with_wrong_birth_date_is_rejected(place: Place) -> 
     citizen = place.citizen()
     number = citizen["policy_number"]
     (policy,) = [
-        one
-        for one in (await place.systems.export("emias", "policies")).values()
-        if one.get("policyNumber") == number
+        record
+        for record in (await place.systems.export("emias", "policies")).values()
+        if record.get("policyNumber") == number
     ]
     row = {"oid": citizen["oid"], "policy_number": number, "consent": {"text": "на бумаге"}}
     for born, code in (("01.01.1901", "MM-LINK-PERSON"), ("вчера", "MM-LINK-BORN")):
         with pytest.raises(AssertionError, match=code):
             await ask(place.systems, "link.import", rows=[row | {"birth_date": born}])
     year, month, day = policy["birthDate"].split("-")
-    told = await ask(place.systems, "link.import", rows=[row | {"birth_date": f"{day}.{month}.{year}"}])
-    assert len(told["linked"]) == 1
+    response = await ask(place.systems, "link.import", rows=[row | {"birth_date": f"{day}.{month}.{year}"}])
+    assert len(response["linked"]) == 1

@@ -48,7 +48,7 @@ class Life:
 
     def comes(self, *numbers: str, oid: str = "1000000001") -> Visit:
         """Return a session for Anna's account `oid`, for which ESIA lists these policies."""
-        policies = tuple(Policy(number=one, verified=True) for one in numbers)
+        policies = tuple(Policy(number=policy_number, verified=True) for policy_number in numbers)
         account = EsiaAccount(
             oid=oid, trusted=True, holders=(Holder(oid=oid, child=False, policies=policies, **ANNA),)
         )
@@ -59,8 +59,8 @@ class Life:
 
     async def stands(self, visit: Visit) -> list[str]:
         return [
-            "linked" if one.link else "other" if one.other else "free"
-            for one in await self.page.choices(visit)
+            "linked" if entry.link else "other" if entry.other else "free"
+            for entry in await self.page.choices(visit)
         ]
 
     async def gets_analysis(self, document: str, number: str = NUMBER) -> bool:
@@ -76,8 +76,8 @@ class Life:
 
     async def sees(self, visit: Visit) -> int:
         """Return the number of synchronized lab results listed on the page."""
-        told = await self.page.story(visit, 0, "ru")
-        return sum((one.kind, one.state) == ("result", "both") for one in told.flowed)
+        history = await self.page.story(visit, 0, "ru")
+        return sum((entry.kind, entry.state) == ("result", "both") for entry in history.flowed)
 
 
 def _example(kind: str) -> dict[str, Any]:
@@ -87,24 +87,24 @@ def _example(kind: str) -> dict[str, Any]:
 @asynccontextmanager
 async def life(folder: Path, *numbers: str) -> AsyncIterator[Life]:
     """Create Anna's policies in both systems."""
-    async with town(folder) as here:
+    async with town(folder) as env:
         page = Linking(
-            here.engine,
+            env.engine,
             Esia(),
-            partial(status, here.engine),
+            partial(status, env.engine),
             console="http://127.0.0.1",
             portal="",
             operator="Стенд",
         )  # type: ignore[arg-type]  # a part of it
-        made = Life(here, page)
+        scenario = Life(env, page)
         for number in numbers:
             for side in BOTH:
                 fields = _example("policy") | ANNA | {"policy_number": number}
-                made.refs[side] = here.systems[side].put(
+                scenario.refs[side] = env.systems[side].put(
                     "policy", mappings()["policy"].write(side, fields, None)
                 )
-        await here.settles()
-        yield made
+        await env.settles()
+        yield scenario
 
 
 async def test_renewed_consent_delivers_missed_records(tmp_path: Path) -> None:
@@ -128,8 +128,8 @@ async def test_second_account_takes_over_without_new_writes(tmp_path: Path) -> N
         written = len(anna.here.gosuslugi.written())
         await anna.agrees(second)
         assert (await anna.stands(first), await anna.stands(second)) == (["free"], ["linked"])
-        told = await anna.here.database.read(lambda tx: journal.newest(tx, act="link.add"))
-        assert '"ended":[1]' in told[0]
+        journal_entries = await anna.here.database.read(lambda tx: journal.newest(tx, act="link.add"))
+        assert '"ended":[1]' in journal_entries[0]
         assert (await anna.sees(second), len(anna.here.gosuslugi.written())) == (1, written)
         assert await anna.gets_analysis("d-2")
 
@@ -179,9 +179,7 @@ async def test_a_temporary_certificate_is_linked_like_a_policy(tmp_path: Path) -
 
 
 async def test_consent_requires_configured_data_controller(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        page = Linking(
-            here.engine, Esia(), partial(status, here.engine), console="http://127.0.0.1", portal=""
-        )  # type: ignore[arg-type]  # a part of it
+    async with town(tmp_path) as env:
+        page = Linking(env.engine, Esia(), partial(status, env.engine), console="http://127.0.0.1", portal="")  # type: ignore[arg-type]  # a part of it
         with pytest.raises(Refused, match="MM-LINK-CLOSED"):
             page.document("ru")

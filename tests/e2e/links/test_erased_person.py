@@ -96,32 +96,32 @@ async def test_erased_patient_leaves_no_traces(tmp_path: Path) -> None:
     """Use RabbitMQ until medmost is killed, and Kafka afterward."""
     urls = {name: broker(name) for name in ("rabbitmq", "kafka")}
     homes = {name: Path(entry_of(name)["home"]) for name in urls}
-    places, former, act = Places(tmp_path, homes), tmp_path / "former.people", tmp_path / "act.html"
+    places, old_keys, act = Places(tmp_path, homes), tmp_path / "former.people", tmp_path / "act.html"
     for folder in (places.temporary, places.copies):
         folder.mkdir()
     prefix = f"erased-{token_hex(4)}"
     environ = {"MEDMOST_QUEUE__PREFIX": prefix, "TMPDIR": str(places.temporary)}
-    async with cage(tmp_path, **environ, MEDMOST_QUEUE__URL=urls["rabbitmq"]) as here:
-        portal = await move_in(here)
-        await live(here)
-        await die_in_an_audit(here, places, MEDMOST_QUEUE__URL=urls["kafka"])
-        await disagree(here, portal)
-        await here.run("audit")
-        await here.run("backup", str(places.copies / "first.db"))
-        await here.run("key", "rotate")
-        await here.run("backup", str(places.copies / "second.db"))
-        shutil.copy(places.settings / "medmost.people", former)
-        await here.run("erase", CANARY.policy_number, str(act), "--reason", "Отзыв согласия")
-        assert await here.running.process.stop() == 0
+    async with cage(tmp_path, **environ, MEDMOST_QUEUE__URL=urls["rabbitmq"]) as env:
+        portal = await move_in(env)
+        await live(env)
+        await die_in_an_audit(env, places, MEDMOST_QUEUE__URL=urls["kafka"])
+        await disagree(env, portal)
+        await env.run("audit")
+        await env.run("backup", str(places.copies / "first.db"))
+        await env.run("key", "rotate")
+        await env.run("backup", str(places.copies / "second.db"))
+        shutil.copy(places.settings / "medmost.people", old_keys)
+        await env.run("erase", CANARY.policy_number, str(act), "--reason", "Отзыв согласия")
+        assert await env.running.process.stop() == 0
     assert CANARY.policy_number in act.read_text()
-    assert set(places.traces(CANARY, former)) == {"copies"}  # the old keys reveal the backups
+    assert set(places.traces(CANARY, old_keys)) == {"copies"}  # the old keys reveal the backups
     assert places.traces(CANARY) == {}
 
     planted = replace(CANARY, last_name="Подброшенная" + "".join(choice("абвгдежз") for _ in range(12)))
     await plant(planted.last_name, places, urls, prefix)
     found = places.traces(planted)
     assert set(found) == {"state", "copies", "temporary files", "notes of an audit", "log", *urls}
-    assert {one.partition(" as ")[0] for left in found.values() for one in left} == {"last_name"}
+    assert {trace.partition(" as ")[0] for left in found.values() for trace in left} == {"last_name"}
 
 
 async def die_in_an_audit(here: Cage, places: Places, **environ: str) -> None:

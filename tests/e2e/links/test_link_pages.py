@@ -19,21 +19,21 @@ TEMPORARY = "012345678"
 async def _link_many(here: Office) -> None:
     def add(tx: Any) -> None:
         for number in range(COUNT):
-            wish = LinkRequest(
+            request = LinkRequest(
                 account=f"{5000 + number}",
                 policy_number=f"77{number:014}",
                 consent={"text": "на бумаге"},
                 consent_hash="",
             )
-            open_link(tx, here.app.context, wish)
+            open_link(tx, here.app.context, request)
 
     await here.app.database.write(add)
 
 
 async def test_api_returns_all_links_or_one_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    async with office(tmp_path) as here, here.browser("link-officer") as client:
+    async with office(tmp_path) as env, env.browser("link-officer") as client:
         assert (await client.ask("GET", "/api/v1/links"))[1] == []
-        await _link_many(here)
+        await _link_many(env)
         rows, after = [], 0
         while page := (await client.ask("GET", f"/api/v1/links?after={after}"))[1]:
             assert len(page) <= 50
@@ -42,7 +42,7 @@ async def test_api_returns_all_links_or_one_page(tmp_path: Path, monkeypatch: py
         assert (await client.ask("GET", "/api/v1/links?limit=7"))[1] == rows[:7]
         assert (await client.ask("GET", "/api/v1/links?after=5&limit=7"))[1] == rows[5:12]
         assert (await client.ask("GET", "/api/v1/links?limit=0"))[0] == 400
-        assert (await here.does("link.list"))[1] == rows
+        assert (await env.does("link.list"))[1] == rows
         # Read in one batch, in several batches, and in batches that divide the list exactly.
         for part in (500, 50, COUNT, COUNT // 2):
             monkeypatch.setattr(people_api, "_PART", part)
@@ -50,25 +50,25 @@ async def test_api_returns_all_links_or_one_page(tmp_path: Path, monkeypatch: py
 
 
 async def test_console_paginates_links(tmp_path: Path) -> None:
-    async with office(tmp_path) as here, here.browser("link-officer") as client:
-        await _link_many(here)
-        seen, address = 0, "/links"
+    async with office(tmp_path) as env, env.browser("link-officer") as client:
+        await _link_many(env)
+        inserted, address = 0, "/links"
         for size in (50, 50, 20):
             text = (await client.ask("GET", address))[1].decode()
             assert text.count("data-link=") == size
-            seen += size
-            address = f"/links?after={seen}"
-            assert (f'href="?after={seen}"' in text) == (size == 50)
+            inserted += size
+            address = f"/links?after={inserted}"
+            assert (f'href="?after={inserted}"' in text) == (size == 50)
         _, file = await client.ask("POST", "/api/v1/exports/links", {})
         assert len(file.decode().splitlines()) == COUNT + 1
 
 
 @pytest.mark.parametrize("way", ["form", "api", "list"])
 async def test_a_temporary_certificate_is_linked(tmp_path: Path, way: str) -> None:
-    async with office(tmp_path) as here, here.browser("link-officer") as client:
+    async with office(tmp_path) as env, env.browser("link-officer") as client:
         own = {"policyNumber": TEMPORARY, "policyType": "2", "lastName": "Рыбова", "firstName": "Алёна"}
-        here.town.emias.put("policy", own | {"birthDate": "1979-11-08", "sex": "F", "status": "ACTIVE"})
-        await here.town.settles()
+        env.town.emias.put("policy", own | {"birthDate": "1979-11-08", "sex": "F", "status": "ACTIVE"})
+        await env.town.settles()
         row = {
             "oid": "1000000001",
             "policy_number": TEMPORARY,
@@ -78,35 +78,35 @@ async def test_a_temporary_certificate_is_linked(tmp_path: Path, way: str) -> No
             form = row | {"paper": "№ 1", "_csrf": client.mark}
             async with client.session.post(
                 "/links", data=form, headers={"X-CSRF-Token": client.mark}
-            ) as answer:
-                assert answer.status == 200
+            ) as response:
+                assert response.status == 200
         elif way == "api":
-            status, answer = await client.ask(
+            status, response = await client.ask(
                 "POST", "/api/v1/links", {"rows": [row | {"consent": {"paper": "№ 1"}}]}
             )
-            assert (status, answer["refused"]) == (200, [])
+            assert (status, response["refused"]) == (200, [])
         else:
-            _, told = await here.does("link.import", rows=[row | {"consent": {"text": "на бумаге"}}])
+            _, told = await env.does("link.import", rows=[row | {"consent": {"text": "на бумаге"}}])
             assert told["refused"] == []
         ((link,), found) = (
-            (await here.does("link.list"))[1],
-            (await here.does("pairs.find", policy_number=TEMPORARY))[1],
+            (await env.does("link.list"))[1],
+            (await env.does("pairs.find", policy_number=TEMPORARY))[1],
         )
         assert link["policy_number"] == "*****5678"
         assert [one["kind"] for one in found] == ["policy"]
 
 
 async def test_officer_erases_patient_and_gets_certificate(tmp_path: Path) -> None:
-    async with office(tmp_path) as here, here.browser("link-officer") as client:
+    async with office(tmp_path) as env, env.browser("link-officer") as client:
         for number in (1, 2):
-            here.town.emias.put("policy", policy(number))
-        await here.town.settles()
+            env.town.emias.put("policy", policy(number))
+        await env.town.settles()
 
         async def erase(number: str) -> tuple[int, str]:
             form = {"policy_number": number, "reason": "Требование от 23.12", "sure": "yes"}
             headers = {"X-CSRF-Token": client.mark}
-            async with client.session.post("/links/erase", data=form, headers=headers) as answer:
-                return answer.status, await answer.text()
+            async with client.session.post("/links/erase", data=form, headers=headers) as response:
+                return response.status, await response.text()
 
         number = str(policy(1)["policyNumber"])
         async with client.session.get("/links/erase") as form:
@@ -126,5 +126,5 @@ async def test_officer_erases_patient_and_gets_certificate(tmp_path: Path) -> No
         for other in ("20261223-none", "..%2Fmedmost", "%2Fetc%2Fpasswd", "%00"):
             async with client.session.get(f"/links/acts/{other}") as act:
                 assert act.status in (400, 404, 409), other
-        assert (await here.does("pairs.find", policy_number=number))[1] == []
-        assert len((await here.does("pairs.find", policy_number=str(policy(2)["policyNumber"])))[1]) == 1
+        assert (await env.does("pairs.find", policy_number=number))[1] == []
+        assert len((await env.does("pairs.find", policy_number=str(policy(2)["policyNumber"])))[1]) == 1

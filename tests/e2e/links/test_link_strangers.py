@@ -16,8 +16,8 @@ NUMBER = "7700000000000010"
 
 @pytest.fixture
 async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as made:
-        yield made
+    async with office(tmp_path) as env:
+        yield env
 
 
 async def test_search_result_with_another_number_does_not_confirm_policy(
@@ -29,14 +29,16 @@ async def test_search_result_with_another_number_does_not_confirm_policy(
     born = policy(1)["birthDate"]
 
     async def ignores_the_search(kind: str, **_: Any) -> list[Observation]:
-        seen = await emias.read(kind, ref)
-        assert seen is not None
-        return [seen]
+        observation = await emias.read(kind, ref)
+        assert observation is not None
+        return [observation]
 
     monkeypatch.setattr(emias, "find", ignores_the_search)
     row = {"oid": "1001", "policy_number": NUMBER, "consent": {"text": "на бумаге"}}
-    code, told = await here.does("link.import", rows=[row])
-    assert (code, told["linked"]) == (1, [])
-    assert [(one["code"], one["field"]) for one in told["refused"]] == [("MM-LINK-PERSON", "birth_date")]
-    _, told = await here.does("link.import", rows=[row | {"birth_date": born}])
-    assert len(told["linked"]) == 1, "a number that has changed is confirmed by the birth date"
+    code, response = await here.does("link.import", rows=[row])
+    assert (code, response["linked"]) == (1, [])
+    assert [(rejection["code"], rejection["field"]) for rejection in response["refused"]] == [
+        ("MM-LINK-PERSON", "birth_date")
+    ]
+    _, response = await here.does("link.import", rows=[row | {"birth_date": born}])
+    assert len(response["linked"]) == 1, "a number that has changed is confirmed by the birth date"

@@ -70,8 +70,8 @@ class Linking:
             "policy_number": citizen["policy_number"],
             "consent": {"text": "на бумаге"},
         }
-        told = await ask(self.systems, "link.import", rows=[row])
-        return int(told["linked"][0])
+        response = await ask(self.systems, "link.import", rows=[row])
+        return int(response["linked"][0])
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -80,9 +80,13 @@ async def linking(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Lin
     async with stand(folder, people=40, seed=9) as systems, medmost(systems, poll=(3600, 3600)) as running:
         await settled(running)
         await webhooks_arrive(systems)
-        results = [one["policyNumber"] for one in (await systems.export("emias", "results")).values()]
-        trusted = [one for one in await systems.people() if one["trusted"] and not one["planted"]]
-        yield Linking(systems, running, [one for one in trusted if one["policy_number"] in results])
+        results = [record["policyNumber"] for record in (await systems.export("emias", "results")).values()]
+        trusted = [
+            citizen for citizen in await systems.people() if citizen["trusted"] and not citizen["planted"]
+        ]
+        yield Linking(
+            systems, running, [citizen for citizen in trusted if citizen["policy_number"] in results]
+        )
 
 
 def stored(systems: Systems, policy_number: str | None = None) -> list[pairs.PairRow]:
@@ -111,13 +115,13 @@ def bodies(rows: list[pairs.PairRow]) -> int:
 
 async def results_at_gosuslugi(systems: Systems, policy_number: str) -> set[str]:
     records = (await systems.export("gosuslugi", "results")).values()
-    return {one["Номер документа"] for one in records if one.get("Номер полиса") == policy_number}
+    return {record["Номер документа"] for record in records if record.get("Номер полиса") == policy_number}
 
 
 async def test_unlinked_bodies_are_never_stored(linking: Linking) -> None:
-    told = await linking.running.status()
-    assert all(told["kinds"][kind]["no_consent"] > 0 for kind in PERSONAL)
-    assert all(told["kinds"][kind]["level"] == 0 for kind in PERSONAL)
+    status = await linking.running.status()
+    assert all(status["kinds"][kind]["no_consent"] > 0 for kind in PERSONAL)
+    assert all(status["kinds"][kind]["level"] == 0 for kind in PERSONAL)
     rows = stored(linking.systems)
     assert {row.pair.kind for row in rows} == set(PERSONAL)
     assert bodies(rows) == 0
@@ -128,13 +132,15 @@ async def test_unlinked_bodies_are_never_stored(linking: Linking) -> None:
     )
     results = (await linking.systems.export("emias", "results")).values()
     told_by_results = [
-        str(one[name]) for one in results for name in ("policyNumber", "documentId", "doctorFio")
+        str(record[name]) for record in results for name in ("policyNumber", "documentId", "doctorFio")
     ]
     assert not [value for value in told_by_results if value.encode() in plain]
     for system in SYSTEMS:
         effects = await linking.systems.effects(system, client="medmost")
         assert not [
-            one for one in effects if one["collection"] in ("visits", "results", "vaccinations", "requests")
+            effect
+            for effect in effects
+            if effect["collection"] in ("visits", "results", "vaccinations", "requests")
         ]
 
 
@@ -149,34 +155,43 @@ async def test_backlog_is_delivered_after_the_link(linking: Linking) -> None:
         return document in await results_at_gosuslugi(systems, number)
 
     await until(arrived, "the backlog of a new link")
-    told = await linking.running.quiet()
-    assert told["kinds"]["result"]["behind"] == 0
+    status = await linking.running.quiet()
+    assert status["kinds"]["result"]["behind"] == 0
 
 
 async def test_duplicate_policy_or_account_is_rejected(linking: Linking) -> None:
-    systems, one, other = linking.systems, linking.citizen(), linking.citizen()
-    await linking.link(one)
-    arguments = ("--oid", str(one["oid"]), "--policy", one["policy_number"], "--consent", linking.paper())
-    ran = await command(systems, "link", "add", *arguments)
-    assert ran.code == 1, str(ran)
-    assert ran.json()["linked"] == []
-    assert "MM-LINK-TAKEN" in ran.err
-    assert "отзовите" in ran.err
-    assert one["policy_number"] not in ran.err
-    for oid, policy in ((other["oid"], one["policy_number"]), (one["oid"], other["policy_number"])):
+    systems, holder, other = linking.systems, linking.citizen(), linking.citizen()
+    await linking.link(holder)
+    arguments = (
+        "--oid",
+        str(holder["oid"]),
+        "--policy",
+        holder["policy_number"],
+        "--consent",
+        linking.paper(),
+    )
+    result = await command(systems, "link", "add", *arguments)
+    assert result.code == 1, str(result)
+    assert result.json()["linked"] == []
+    assert "MM-LINK-TAKEN" in result.err
+    assert "отзовите" in result.err
+    assert holder["policy_number"] not in result.err
+    for oid, policy in ((other["oid"], holder["policy_number"]), (holder["oid"], other["policy_number"])):
         row = {"oid": oid, "policy_number": policy, "consent": {"text": "на бумаге"}}
         with pytest.raises(AssertionError, match="MM-LINK-TAKEN"):
             await ask(systems, "link.import", rows=[row])
     listed = await ask(systems, "link.list", values=True)
-    assert [row["oid"] for row in listed if row["policy_number"] == one["policy_number"]] == [str(one["oid"])]
+    assert [row["oid"] for row in listed if row["policy_number"] == holder["policy_number"]] == [
+        str(holder["oid"])
+    ]
     assert other["policy_number"] not in [row["policy_number"] for row in listed]
 
 
 async def test_list_masks_numbers_by_default(linking: Linking) -> None:
-    shown = await ok(linking.systems, "link", "list", "--json")
-    whole = await ask(linking.systems, "link.list", values=True)
-    assert len(shown) == len(whole) >= 2
-    for masked, row in zip(shown, whole, strict=True):
+    masked_rows = await ok(linking.systems, "link", "list", "--json")
+    full_rows = await ask(linking.systems, "link.list", values=True)
+    assert len(masked_rows) == len(full_rows) >= 2
+    for masked, row in zip(masked_rows, full_rows, strict=True):
         number = row["policy_number"]
         assert len(number) == 16
         assert number not in str(masked)
@@ -189,7 +204,9 @@ async def test_import_links_valid_rows_and_reports_rejected_rows(linking: Linkin
     with file.open("w", newline="", encoding="utf-8-sig") as lines:
         writer = csv.writer(lines)
         writer.writerow(["oid", "policy_number", "consent"])
-        writer.writerows([one["oid"], one["policy_number"], "на бумаге"] for one in [*chosen, chosen[0]])
+        writer.writerows(
+            [citizen["oid"], citizen["policy_number"], "на бумаге"] for citizen in [*chosen, chosen[0]]
+        )
         writer.writerow([chosen[0]["oid"], chosen[1]["policy_number"], "чужой полис"])
         writer.writerow(["1000", "7700 1234", "номер не тот"])
     before = await ask(systems, "link.list")
@@ -200,16 +217,16 @@ async def test_import_links_valid_rows_and_reports_rejected_rows(linking: Linkin
         [],
     )
     assert await ask(systems, "link.list") == before
-    ran = await command(systems, "link", "import", str(file))
-    assert ran.code == 1, str(ran)
-    assert ran.json()["refused"] == foreseen.json()["refused"]
-    assert (len(ran.json()["linked"]), ran.json()["present"]) == (3, 1)
-    assert [(row["row"], row["code"]) for row in ran.json()["refused"]] == [
+    result = await command(systems, "link", "import", str(file))
+    assert result.code == 1, str(result)
+    assert result.json()["refused"] == foreseen.json()["refused"]
+    assert (len(result.json()["linked"]), result.json()["present"]) == (3, 1)
+    assert [(row["row"], row["code"]) for row in result.json()["refused"]] == [
         (5, "MM-LINK-TAKEN"),
         (6, "MM-LINK-POLICY"),
     ]
-    assert "строка 7" in ran.err  # the header is line 1
-    assert "16 цифр" in ran.err
+    assert "строка 7" in result.err  # the header is line 1
+    assert "16 цифр" in result.err
     environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ}
     log = file.with_suffix(".log")
     with log.open("wb") as both:
@@ -234,9 +251,9 @@ async def test_policy_unknown_to_emias_is_not_linked(linking: Linking) -> None:
             "consent": consent,
         },
     ]
-    code, told = await answered(systems, "link.import", rows=rows)
-    assert (code, len(told["linked"]), told["rounded"]) == (1, 1, False)
-    codes = [(row["row"], row["code"], row["field"]) for row in told["refused"]]
+    code, response = await answered(systems, "link.import", rows=rows)
+    assert (code, len(response["linked"]), response["rounded"]) == (1, 1, False)
+    codes = [(row["row"], row["code"], row["field"]) for row in response["refused"]]
     assert codes == [(1, "MM-LINK-PERSON", "policy_number"), (2, "MM-LINK-PERSON", "policy_number"),
                      (3, "MM-LINK-POLICY", "policy_number")]  # fmt: skip
     assert (await answered(systems, "link.import", rows=[rows[0], rows[2]]))[1]["rounded"]
@@ -257,8 +274,8 @@ async def test_link_requires_consent(linking: Linking) -> None:
     empty = systems.folder.parent / "failed-scan.pdf"
     empty.touch()
     arguments = ("--oid", str(citizen["oid"]), "--policy", citizen["policy_number"], "--consent", str(empty))
-    ran = await command(systems, "link", "add", *arguments)
-    assert (ran.code, "failed-scan.pdf" in ran.err) == (2, True), str(ran)
+    result = await command(systems, "link", "add", *arguments)
+    assert (result.code, "failed-scan.pdf" in result.err) == (2, True), str(result)
     assert citizen["policy_number"] not in [
         row["policy_number"] for row in await ask(systems, "link.list", values=True)
     ]
@@ -274,11 +291,13 @@ async def test_revocation_stops_queued_deliveries(linking: Linking) -> None:
     )
     await ask(systems, "pause", kind="vaccination", paused=True)
     entered = await systems.act("emias", "POST", "results", analysis(number, oid))
-    given = await systems.act("emias", "POST", "vaccinations", vaccination(number, oid, "Совигрипп-Р"))
+    vaccine_record = await systems.act(
+        "emias", "POST", "vaccinations", vaccination(number, oid, "Совигрипп-Р")
+    )
 
     async def queued() -> bool:
-        told = await linking.running.status()
-        return bool(told["deliveries"]["waiting"] and told["deliveries"]["due"])
+        status = await linking.running.status()
+        return bool(status["deliveries"]["waiting"] and status["deliveries"]["due"])
 
     await until(queued, "one delivery refused for now, one held by a pause")
     before = await systems.last_effect("gosuslugi")
@@ -289,14 +308,17 @@ async def test_revocation_stops_queued_deliveries(linking: Linking) -> None:
     await webhooks_arrive(systems)
     await linking.running.quiet()
     written = [
-        one
-        for one in await systems.effects("gosuslugi", before, "medmost")
-        if one["collection"] != "policies"
+        effect
+        for effect in await systems.effects("gosuslugi", before, "medmost")
+        if effect["collection"] != "policies"
     ]
     assert written == []
     assert (
         await at_other(
-            systems, "gosuslugi", "vaccinations", **{"Вакцина": given["vaccineName"], "Номер полиса": number}
+            systems,
+            "gosuslugi",
+            "vaccinations",
+            **{"Вакцина": vaccine_record["vaccineName"], "Номер полиса": number},
         )
         is None
     )
@@ -315,16 +337,18 @@ async def test_revoking_unknown_link_reports_error(linking: Linking) -> None:
 async def test_import_can_be_repeated_during_emias_outage(linking: Linking) -> None:
     systems, citizen = linking.systems, linking.citizen()
     policies = (await systems.export("emias", "policies")).values()
-    born = next(one["birthDate"] for one in policies if one["policyNumber"] == citizen["policy_number"])
+    born = next(
+        record["birthDate"] for record in policies if record["policyNumber"] == citizen["policy_number"]
+    )
     row = {name: citizen[name] for name in ("oid", "policy_number")} | {
         "birth_date": born,
         "consent": {"text": "№ 1"},
     }
     assert len((await ask(systems, "link.import", rows=[row], again=True))["linked"]) == 1
     await systems.faults("emias", {"effect": "status", "code": 503, "path": "/api/v1/*"})
-    told = await ask(systems, "link.import", rows=[row], again=True)
+    response = await ask(systems, "link.import", rows=[row], again=True)
     await systems.faults("emias")
-    assert (told["linked"], told["present"], told["refused"]) == ([], 1, [])
+    assert (response["linked"], response["present"], response["refused"]) == ([], 1, [])
 
 
 async def test_backlog_is_delivered_after_outage(linking: Linking) -> None:
@@ -333,8 +357,8 @@ async def test_backlog_is_delivered_after_outage(linking: Linking) -> None:
     document = await linking.unread(number)
     await systems.faults("emias", {"effect": "status", "code": 503, "path": "/api/v1/*"})
     row = {"oid": citizen["oid"], "policy_number": number, "consent": {"text": "на бумаге"}}
-    told = await ask(systems, "link.import", rows=[row])
-    assert told["later"] == "MM-SYS-DOWN"
+    response = await ask(systems, "link.import", rows=[row])
+    assert response["later"] == "MM-SYS-DOWN"
     await systems.faults("emias")
 
     async def arrived() -> bool:

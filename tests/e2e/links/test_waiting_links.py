@@ -35,64 +35,70 @@ async def policy_is_there(here: Office) -> None:
 
 async def states(here: Office) -> list[tuple[str, str | None]]:
     _, links = await here.does("link.list")
-    return [(one["state"], (one["refusal"] or {}).get("code")) for one in links]
+    return [(entry["state"], (entry["refusal"] or {}).get("code")) for entry in links]
 
 
 async def test_rows_are_decided_when_emias_recovers(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        await policy_is_there(here)
-        here.town.emias.goes_down()
+    async with office(tmp_path) as env:
+        await policy_is_there(env)
+        env.town.emias.goes_down()
         rows = [row(1), row(2, STRANGE), row(3, born="09.11.1979"), row(4, "123")]
-        code, told = await here.does("link.import", rows=rows, wait=True, again=True)
-        assert (code, told["linked"]) == (1, [])
-        assert [(one["line"], one["code"]) for one in told["refused"]] == [(5, "MM-LINK-POLICY")]
-        assert [(one["line"], one["code"]) for one in told["unchecked"]] == [
+        code, response = await env.does("link.import", rows=rows, wait=True, again=True)
+        assert (code, response["linked"]) == (1, [])
+        assert [(rejection["line"], rejection["code"]) for rejection in response["refused"]] == [
+            (5, "MM-LINK-POLICY")
+        ]
+        assert [(entry["line"], entry["code"]) for entry in response["unchecked"]] == [
             (line, "MM-SYS-UNREACHABLE") for line in (2, 3, 4)
         ]
-        await here.does("link.import", rows=rows[:3], wait=True, again=True)  # the import is repeated
-        assert await states(here) == 3 * [("waiting", None)]
-        assert await link_waiting(here.app) == 0
-        assert await states(here) == 3 * [("waiting", None)]
-        here.town.emias.comes_back()
-        assert await link_waiting(here.app) == 1
-        assert sorted(await states(here), key=str) == [
+        await env.does("link.import", rows=rows[:3], wait=True, again=True)  # the import is repeated
+        assert await states(env) == 3 * [("waiting", None)]
+        assert await link_waiting(env.app) == 0
+        assert await states(env) == 3 * [("waiting", None)]
+        env.town.emias.comes_back()
+        assert await link_waiting(env.app) == 1
+        assert sorted(await states(env), key=str) == [
             ("active", None),
             ("refused", "MM-LINK-PERSON"),
             ("refused", "MM-LINK-PERSON"),
         ]
-        _, told = await here.does("link.import", rows=rows[:1], wait=True, again=True)
-        assert (told["present"], told["unchecked"]) == (1, [])
+        _, response = await env.does("link.import", rows=rows[:1], wait=True, again=True)
+        assert (response["present"], response["unchecked"]) == (1, [])
 
 
 async def test_dry_run_reports_unchecked_rows(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        await policy_is_there(here)
-        here.town.emias.goes_down()
-        code, told = await here.does("link.import", rows=[row(1)], wait=True, dry_run=True)
-        assert (code, told["would_link"], [one["line"] for one in told["unchecked"]]) == (0, 0, [2])
-        assert await states(here) == []
+    async with office(tmp_path) as env:
+        await policy_is_there(env)
+        env.town.emias.goes_down()
+        code, response = await env.does("link.import", rows=[row(1)], wait=True, dry_run=True)
+        assert (code, response["would_link"], [entry["line"] for entry in response["unchecked"]]) == (
+            0,
+            0,
+            [2],
+        )
+        assert await states(env) == []
 
 
 async def test_revoked_consent_stops_waiting(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        await policy_is_there(here)
-        here.town.emias.goes_down()
-        await here.does("link.import", rows=[row(1)], wait=True)
-        ((link,), _) = (await here.does("link.list"))[1], None
-        await here.does("link.revoke", id=link["id"])
-        here.town.emias.comes_back()
-        assert await link_waiting(here.app) == 0
-        assert await states(here) == [("revoked", None)]
+    async with office(tmp_path) as env:
+        await policy_is_there(env)
+        env.town.emias.goes_down()
+        await env.does("link.import", rows=[row(1)], wait=True)
+        ((link,), _) = (await env.does("link.list"))[1], None
+        await env.does("link.revoke", id=link["id"])
+        env.town.emias.comes_back()
+        assert await link_waiting(env.app) == 0
+        assert await states(env) == [("revoked", None)]
 
 
 async def test_import_without_wait_is_rejected_during_outage(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        await policy_is_there(here)
-        here.town.emias.goes_down()
-        code, told = await here.does("link.import", rows=[row(1)])
-        assert (code, [one["code"] for one in told["refused"]], "unchecked" in told) == (
+    async with office(tmp_path) as env:
+        await policy_is_there(env)
+        env.town.emias.goes_down()
+        code, response = await env.does("link.import", rows=[row(1)])
+        assert (code, [rejection["code"] for rejection in response["refused"]], "unchecked" in response) == (
             1,
             ["MM-SYS-UNREACHABLE"],
             False,
         )
-        assert await states(here) == []
+        assert await states(env) == []

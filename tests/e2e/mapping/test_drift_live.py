@@ -26,12 +26,12 @@ async def level_policies(running: Running) -> Body:
     """Wait until no policies are behind and return the status of the kind."""
 
     async def level() -> Body | None:
-        told = (await running.status())["kinds"]["policy"]
-        return told if told["level"] > 50 and not told["behind"] and not told["brake"] else None
+        status = (await running.status())["kinds"]["policy"]
+        return status if status["level"] > 50 and not status["behind"] and not status["brake"] else None
 
-    told = await until(level, "policies level", PATIENCE)
+    status = await until(level, "policies level", PATIENCE)
     await running.quiet(PATIENCE)
-    return told
+    return status
 
 
 async def rename_policy_number(systems: Systems) -> dict[str, str]:
@@ -40,21 +40,27 @@ async def rename_policy_number(systems: Systems) -> dict[str, str]:
     Return the digits of each new phone, keyed by policy number.
     """
     fault = {"effect": "field-renamed", "collection": "policies", "count": 1_000_000}
-    shown = {one.get("Номер полиса") for one in (await systems.export("gosuslugi", "policies")).values()}
-    there = (await systems.export("emias", "policies")).values()
-    chosen = [one for one in there if one.get("phone") and one.get("policyNumber") in shown][:CHANGED]
+    portal_numbers = {
+        record.get("Номер полиса") for record in (await systems.export("gosuslugi", "policies")).values()
+    }
+    emias_policies = (await systems.export("emias", "policies")).values()
+    chosen = [
+        record
+        for record in emias_policies
+        if record.get("phone") and record.get("policyNumber") in portal_numbers
+    ][:CHANGED]
     await systems.faults("emias", fault | {"field": "policyNumber", "to": "omsNumber"})
-    for place, one in enumerate(chosen):
-        await systems.change("emias", "policies", one["id"], phone=f"+7999000{place:04}")
-    return {one["policyNumber"]: f"7999000{place:04}" for place, one in enumerate(chosen)}
+    for index, record in enumerate(chosen):
+        await systems.change("emias", "policies", record["id"], phone=f"+7999000{index:04}")
+    return {record["policyNumber"]: f"7999000{index:04}" for index, record in enumerate(chosen)}
 
 
 async def phones_at_gosuslugi(systems: Systems, wanted: dict[str, str]) -> dict[str, str]:
     docs = (await systems.export("gosuslugi", "policies")).values()
     return {
-        one["Номер полиса"]: "".join(filter(str.isdigit, one["Телефон"]))
-        for one in docs
-        if one.get("Номер полиса") in wanted
+        record["Номер полиса"]: "".join(filter(str.isdigit, record["Телефон"]))
+        for record in docs
+        if record.get("Номер полиса") in wanted
     }
 
 
@@ -68,7 +74,7 @@ async def held_field(running: Running) -> Body:
 
 def about_drift(letters: Letters) -> list[str]:
     """Return the subject and text of each email about a renamed field."""
-    texts = [f"{one['Subject']}\n{one.get_content()}" for one in letters.taken]
+    texts = [f"{email['Subject']}\n{email.get_content()}" for email in letters.taken]
     return [text for text in texts if "изменился формат записей" in text and "MM-DRIFT-RENAMED" in text]
 
 
@@ -92,10 +98,10 @@ async def test_renamed_field_is_reported_and_patched(tmp_path: Path) -> None:
             async def told() -> list[str] | None:
                 return about_drift(letters) or None
 
-            (letter,) = await until(told, "a letter about the renamed field", PATIENCE)
-            assert "Полисы" in letter
-            assert "medmost mapping drift" in letter
-            assert not [value for value in await personal_values(systems) if value in letter]
+            (email,) = await until(told, "a letter about the renamed field", PATIENCE)
+            assert "Полисы" in email
+            assert "medmost mapping drift" in email
+            assert not [value for value in await personal_values(systems) if value in email]
 
             async def carried() -> bool:
                 return await phones_at_gosuslugi(systems, wanted) == wanted
@@ -106,7 +112,9 @@ async def test_renamed_field_is_reported_and_patched(tmp_path: Path) -> None:
             )
             assert proposed.code == 1, str(proposed)
             assert "at: omsNumber" in proposed.json()["patches"]["policy"]
-            breaking = [one["id"] for one in proposed.json()["findings"] if one["risk"] == "breaking"]
+            breaking = [
+                finding["id"] for finding in proposed.json()["findings"] if finding["risk"] == "breaking"
+            ]
             assert breaking == [held["id"]]
         async with medmost(systems, poll=(1, 5), name="again", **SETTINGS) as running:
             code, (waiting,) = await answered(systems, "mapping.diff")

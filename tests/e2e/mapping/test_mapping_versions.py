@@ -54,136 +54,136 @@ async def settle_policies(here: Town, count: int = 3) -> list[str]:
 
 async def told(here: Town, act: str) -> list[dict[str, Any]]:
     rows = await here.database.read(lambda tx: tx.execute("SELECT entry FROM journal").fetchall())
-    return [one for one in (json.loads(row[0]) for row in rows) if one["act"] == act]
+    return [entry for entry in (json.loads(row[0]) for row in rows) if entry["act"] == act]
 
 
 async def test_first_start_records_versions_without_brake(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        assert await check_mapping_versions(here.context, here.database) == []
-        (entry,) = await told(here, "mapping.first")
-        assert set(entry["versions"]) == set(here.context.mappings)
-        assert await check_mapping_versions(here.context, here.database) == []
-        assert len(await told(here, "mapping.first")) == 1
-        assert await here.database.read(brakes.standing) == []
+    async with town(tmp_path) as env:
+        assert await check_mapping_versions(env.context, env.database) == []
+        (entry,) = await told(env, "mapping.first")
+        assert set(entry["versions"]) == set(env.context.mappings)
+        assert await check_mapping_versions(env.context, env.database) == []
+        assert len(await told(env, "mapping.first")) == 1
+        assert await env.database.read(brakes.standing) == []
 
 
 async def test_changed_mapping_waits_for_approval(tmp_path: Path, overlay: Path) -> None:
-    async with town(tmp_path) as here:
-        await settle_policies(here)
-        systems = here.systems
+    async with town(tmp_path) as env:
+        await settle_policies(env)
+        systems = env.systems
     (overlay / "policy.yaml").write_text(MORE)
-    async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        sent = len(here.gosuslugi.written())
-        assert await check_mapping_versions(here.context, here.database) == ["policy"]
-        assert await check_mapping_versions(here.context, here.database) == ["policy"]
-        (brake,) = await here.database.read(brakes.standing)
+    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+        sent = len(env.gosuslugi.written())
+        assert await check_mapping_versions(env.context, env.database) == ["policy"]
+        assert await check_mapping_versions(env.context, env.database) == ["policy"]
+        (brake,) = await env.database.read(brakes.standing)
         assert (brake.code, brake.kind) == (CODE, "policy")
-        assert len(await told(here, "mapping.changed")) == 1
-        assert await here.states("policy") == {"behind": 3}
-        await here.settles()
-        assert len(here.gosuslugi.written()) == sent
-        agreed = await here.database.write(
-            lambda tx: approve(tx, here.context, ["policy", "visit"], "ivanov")
-        )
+        assert len(await told(env, "mapping.changed")) == 1
+        assert await env.states("policy") == {"behind": 3}
+        await env.settles()
+        assert len(env.gosuslugi.written()) == sent
+        agreed = await env.database.write(lambda tx: approve(tx, env.context, ["policy", "visit"], "ivanov"))
         assert agreed == ["policy"]
-        await here.settles()
-        assert await here.states("policy") == {"level": 3}
-        shown = [here.gosuslugi.doc("policy", ref)["Группа крови"] for ref in here.gosuslugi.refs("policy")]
-        assert shown == ["0(I)"] * 3
-        assert await here.database.read(brakes.standing) == []
-        assert (await told(here, "mapping.apply"))[0]["actor"] == "ivanov"
-        assert await check_mapping_versions(here.context, here.database) == []
+        await env.settles()
+        assert await env.states("policy") == {"level": 3}
+        portal_values = [
+            env.gosuslugi.doc("policy", ref)["Группа крови"] for ref in env.gosuslugi.refs("policy")
+        ]
+        assert portal_values == ["0(I)"] * 3
+        assert await env.database.read(brakes.standing) == []
+        assert (await told(env, "mapping.apply"))[0]["actor"] == "ivanov"
+        assert await check_mapping_versions(env.context, env.database) == []
 
 
 async def test_other_kinds_continue_during_mapping_hold(tmp_path: Path, overlay: Path) -> None:
-    async with town(tmp_path) as here:
-        await settle_policies(here)
-        systems = here.systems
+    async with town(tmp_path) as env:
+        await settle_policies(env)
+        systems = env.systems
     (overlay / "policy.yaml").write_text(MORE)
-    async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        await check_mapping_versions(here.context, here.database)
-        mapping = here.context.mappings["organization"]
+    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+        await check_mapping_versions(env.context, env.database)
+        mapping = env.context.mappings["organization"]
         fields = {rule.name: rule.example for rule in mapping.rule.fields} | {"parent_oid": None}
-        here.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
-        await here.settles()
-        assert await here.states("organization") == {"level": 1}
+        env.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
+        await env.settles()
+        assert await env.states("organization") == {"level": 1}
 
 
 async def test_reverted_mapping_needs_no_approval(tmp_path: Path, overlay: Path) -> None:
-    async with town(tmp_path) as here:
-        await settle_policies(here)
-        systems = here.systems
+    async with town(tmp_path) as env:
+        await settle_policies(env)
+        systems = env.systems
     (overlay / "policy.yaml").write_text(MORE)
-    async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        await check_mapping_versions(here.context, here.database)
+    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+        await check_mapping_versions(env.context, env.database)
     (overlay / "policy.yaml").unlink()
-    async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        sent = len(here.gosuslugi.written()) + len(here.emias.written())
-        assert await check_mapping_versions(here.context, here.database) == []
-        assert await here.database.read(brakes.standing) == []
-        await here.settles()
-        assert await here.states("policy") == {"level": 3}
-        assert len(here.gosuslugi.written()) + len(here.emias.written()) == sent
+    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+        sent = len(env.gosuslugi.written()) + len(env.emias.written())
+        assert await check_mapping_versions(env.context, env.database) == []
+        assert await env.database.read(brakes.standing) == []
+        await env.settles()
+        assert await env.states("policy") == {"level": 3}
+        assert len(env.gosuslugi.written()) + len(env.emias.written()) == sent
 
 
 async def test_pending_change_survives_mapping_change(tmp_path: Path, overlay: Path) -> None:
     """An undelivered phone change is still attributed to Gosuslugi after the records are remapped."""
-    async with town(tmp_path) as here:
-        await settle_policies(here, 1)
-        await here.database.write(lambda tx: stages.set_paused(tx, "policy", True))
-        (ref,) = here.gosuslugi.refs("policy")
-        here.gosuslugi.edit("policy", ref, Телефон="+7(999)1112233")
-        await here.settles()
-        systems = here.systems
+    async with town(tmp_path) as env:
+        await settle_policies(env, 1)
+        await env.database.write(lambda tx: stages.set_paused(tx, "policy", True))
+        (ref,) = env.gosuslugi.refs("policy")
+        env.gosuslugi.edit("policy", ref, Телефон="+7(999)1112233")
+        await env.settles()
+        systems = env.systems
     (overlay / "policy.yaml").write_text(MORE)
-    async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        await here.database.write(lambda tx: stages.set_paused(tx, "policy", False))
-        await check_mapping_versions(here.context, here.database)
-        await here.database.write(lambda tx: approve(tx, here.context, ["policy"], "ivanov"))
-        await here.settles()
-        assert await here.states("policy") == {"level": 1}
-        assert here.emias.doc("policy", here.emias.refs("policy")[0])["phone"] == "+79991112233"
+    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+        await env.database.write(lambda tx: stages.set_paused(tx, "policy", False))
+        await check_mapping_versions(env.context, env.database)
+        await env.database.write(lambda tx: approve(tx, env.context, ["policy"], "ivanov"))
+        await env.settles()
+        assert await env.states("policy") == {"level": 1}
+        assert env.emias.doc("policy", env.emias.refs("policy")[0])["phone"] == "+79991112233"
 
 
 async def test_plan_counts_what_would_change(tmp_path: Path, overlay: Path) -> None:
-    async with town(tmp_path) as here:
-        refs = await settle_policies(here)
-        here.emias.edit("policy", refs[0], bloodGroup=None)
-        await here.settles()
+    async with town(tmp_path) as env:
+        refs = await settle_policies(env)
+        env.emias.edit("policy", refs[0], bloodGroup=None)
+        await env.settles()
         (overlay / "policy.yaml").write_text(MORE)
         new = load_mappings(overlay)
-        (one,) = rule_differences(here.context.mappings, new)
-        before = await here.database.read(lambda tx: tx.execute("SELECT total_changes()").fetchone())
-        await here.database.read(
+        (difference,) = rule_differences(env.context.mappings, new)
+        before = await env.database.read(lambda tx: tx.execute("SELECT total_changes()").fetchone())
+        await env.database.read(
             lambda tx: count_effects(
-                tx, here.context.cipher, here.context.mappings["policy"], new["policy"], one
+                tx, env.context.cipher, env.context.mappings["policy"], new["policy"], difference
             )
         )
-        assert await here.database.read(lambda tx: tx.execute("SELECT total_changes()").fetchone()) == before
-        assert {change.field for change in one.rules} == {"blood_group"}
-        assert (one.pairs, one.changed) == (3, 2)  # the third policy has no blood group
-        assert one.outcomes["carry gosuslugi blood_group"] == 2
-        assert one.outcomes["put gosuslugi"] == 2
-        assert all("775641083412345" not in example.key for example in one.examples)
-        assert await here.states("policy") == {"level": 3}
+        assert await env.database.read(lambda tx: tx.execute("SELECT total_changes()").fetchone()) == before
+        assert {change.field for change in difference.rules} == {"blood_group"}
+        assert (difference.pairs, difference.changed) == (3, 2)  # the third policy has no blood group
+        assert difference.outcomes["carry gosuslugi blood_group"] == 2
+        assert difference.outcomes["put gosuslugi"] == 2
+        assert all("775641083412345" not in example.key for example in difference.examples)
+        assert await env.states("policy") == {"level": 3}
 
 
 async def test_plan_reports_fields_that_become_invalid(tmp_path: Path, overlay: Path) -> None:
-    async with town(tmp_path) as here:
-        for ref in await settle_policies(here):
-            here.emias.edit("policy", ref, policyType="2")
-        await here.settles()
+    async with town(tmp_path) as env:
+        for ref in await settle_policies(env):
+            env.emias.edit("policy", ref, policyType="2")
+        await env.settles()
         (overlay / "policy.yaml").write_text(
             "extends: policy\nfields:\n  - name: policy_type\n    codes:\n      temporary: {emias: '9'}\n"
         )
         new = load_mappings(overlay)
-        (one,) = rule_differences(here.context.mappings, new)
-        await here.database.read(
+        (difference,) = rule_differences(env.context.mappings, new)
+        await env.database.read(
             lambda tx: count_effects(
-                tx, here.context.cipher, here.context.mappings["policy"], new["policy"], one
+                tx, env.context.cipher, env.context.mappings["policy"], new["policy"], difference
             )
         )
-        assert one.outcomes == {"unreadable emias policy_type": 3}
+        assert difference.outcomes == {"unreadable emias policy_type": 3}
 
 
 BEFORE = {
@@ -197,21 +197,21 @@ async def test_more_permissive_mapping_needs_no_approval(tmp_path: Path, overlay
     """Previously invalid records synchronize automatically, and valid ones are not written again."""
     for kind, words in BEFORE.items():
         (overlay / f"{kind}.yaml").write_text(f"extends: {kind}\n{words}")
-    async with town(tmp_path, overlay=overlay) as here:
-        await settle_policies(here)
+    async with town(tmp_path, overlay=overlay) as env:
+        await settle_policies(env)
         mapping = load_mappings()["policy"]
         fields = {**POLICY, "policy_number": "7756410834123459", "snils": None, "first_name": None}
-        here.emias.put("policy", mapping.write(Side.EMIAS, fields, None))
-        await here.settles()
-        assert await here.states("policy") == {"level": 3, "invalid": 1}
-        systems, sent = here.systems, len(here.gosuslugi.written())
-    async with town(tmp_path, systems=systems) as here:
-        assert await check_mapping_versions(here.context, here.database) == []
-        assert await here.database.read(brakes.standing) == []
-        await here.settles()
-        assert await here.states("policy") == {"level": 4}
-        assert len(here.gosuslugi.written()) - sent == 1
-        assert len(await told(here, "mapping.widened")) == len(BEFORE)
+        env.emias.put("policy", mapping.write(Side.EMIAS, fields, None))
+        await env.settles()
+        assert await env.states("policy") == {"level": 3, "invalid": 1}
+        systems, sent = env.systems, len(env.gosuslugi.written())
+    async with town(tmp_path, systems=systems) as env:
+        assert await check_mapping_versions(env.context, env.database) == []
+        assert await env.database.read(brakes.standing) == []
+        await env.settles()
+        assert await env.states("policy") == {"level": 4}
+        assert len(env.gosuslugi.written()) - sent == 1
+        assert len(await told(env, "mapping.widened")) == len(BEFORE)
 
 
 RENAMED = "extends: policy\nfields:\n  - name: phone\n    emias: {at: phoneNumber}\n"
@@ -225,29 +225,29 @@ async def test_edits_made_during_a_hold_survive_the_new_name(tmp_path: Path, ove
         {**POLICY, "policy_number": f"775641083412345{number}", "snils": None, "phone": OLD}
         for number in range(9)
     ]
-    async with town(tmp_path) as here:
-        refs = [here.emias.put("policy", mapping.write(Side.EMIAS, one, None)) for one in people]
-        await check_mapping_versions(here.context, here.database)
-        await here.settles()
+    async with town(tmp_path) as env:
+        refs = [env.emias.put("policy", mapping.write(Side.EMIAS, citizen, None)) for citizen in people]
+        await check_mapping_versions(env.context, env.database)
+        await env.settles()
         others = {
-            here.gosuslugi.doc("policy", ref)["Номер полиса"]: ref for ref in here.gosuslugi.refs("policy")
+            env.gosuslugi.doc("policy", ref)["Номер полиса"]: ref for ref in env.gosuslugi.refs("policy")
         }
         for ref in refs:
-            here.emias.edit("policy", ref, phone=None, phoneNumber=OLD)
-        await here.settles()
-        assert "phone" in here.context.watch.held[Side.EMIAS, "policy"]
-        here.emias.edit("policy", refs[0], phoneNumber=AT_EMIAS)
-        number = here.emias.doc("policy", refs[1])["policyNumber"]
-        here.gosuslugi.edit("policy", others[number], Телефон="+7(916)4445566")
-        await here.settles()
-        systems = here.systems
+            env.emias.edit("policy", ref, phone=None, phoneNumber=OLD)
+        await env.settles()
+        assert "phone" in env.context.watch.held[Side.EMIAS, "policy"]
+        env.emias.edit("policy", refs[0], phoneNumber=AT_EMIAS)
+        number = env.emias.doc("policy", refs[1])["policyNumber"]
+        env.gosuslugi.edit("policy", others[number], Телефон="+7(916)4445566")
+        await env.settles()
+        systems = env.systems
     (overlay / "policy.yaml").write_text(RENAMED)
-    async with town(tmp_path, overlay=overlay, systems=systems) as here:
-        await check_mapping_versions(here.context, here.database)
-        await here.database.write(lambda tx: approve(tx, here.context, ["policy"], "ivanov"))
-        await here.settles()
-        assert await here.states("policy") == {"level": 9}
-        phones = [here.emias.doc("policy", ref)["phoneNumber"] for ref in refs]
+    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+        await check_mapping_versions(env.context, env.database)
+        await env.database.write(lambda tx: approve(tx, env.context, ["policy"], "ivanov"))
+        await env.settles()
+        assert await env.states("policy") == {"level": 9}
+        phones = [env.emias.doc("policy", ref)["phoneNumber"] for ref in refs]
         assert phones == [AT_EMIAS, AT_GOSUSLUGI, *[OLD] * 7]
-        shown = [here.gosuslugi.doc("policy", ref)["Телефон"] for ref in here.gosuslugi.refs("policy")]
-        assert sorted(shown) == ["+7(916)0000000"] * 7 + ["+7(916)1112233", "+7(916)4445566"]
+        portal_values = [env.gosuslugi.doc("policy", ref)["Телефон"] for ref in env.gosuslugi.refs("policy")]
+        assert sorted(portal_values) == ["+7(916)0000000"] * 7 + ["+7(916)1112233", "+7(916)4445566"]

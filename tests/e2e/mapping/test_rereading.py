@@ -63,16 +63,16 @@ async def changed(
         if text:
             (kinds / "policy.yaml").write_text(text)
         if text is before:
-            async with town(folder, overlay=kinds) as here:
-                await check_mapping_versions(here.context, here.database)
-                refs = [here.emias.put("policy", write(Side.EMIAS, newcomer(one))) for one in range(count)]
-                await here.settles()
-                assert await here.states("policy") == {"level": count}
-                systems = here.systems
-    async with town(folder, overlay=kinds, systems=systems) as here:
-        await check_mapping_versions(here.context, here.database, reads=False)
-        await here.database.write(lambda tx: approve(tx, here.context, ["policy"], "ivanov"))
-        yield here, refs
+            async with town(folder, overlay=kinds) as env:
+                await check_mapping_versions(env.context, env.database)
+                refs = [env.emias.put("policy", write(Side.EMIAS, newcomer(index))) for index in range(count)]
+                await env.settles()
+                assert await env.states("policy") == {"level": count}
+                systems = env.systems
+    async with town(folder, overlay=kinds, systems=systems) as env:
+        await check_mapping_versions(env.context, env.database, reads=False)
+        await env.database.write(lambda tx: approve(tx, env.context, ["policy"], "ivanov"))
+        yield env, refs
 
 
 def written(here: Town) -> int:
@@ -81,92 +81,92 @@ def written(here: Town) -> int:
 
 async def test_remapped_value_is_not_treated_as_edit(tmp_path: Path) -> None:
     """Old values are never compared with newly mapped ones, before or after a record is remapped."""
-    async with changed(tmp_path, "", SWAPPED) as (here, refs):
-        before = written(here)
-        here.emias.edit("policy", refs[4], phone="+79161112233")
-        await here.settles()
-        assert written(here) == before  # the kind is not sent until all records are remapped
-        await remap.finish(here.context, here.database)
-        await here.settles()
+    async with changed(tmp_path, "", SWAPPED) as (env, refs):
+        before = written(env)
+        env.emias.edit("policy", refs[4], phone="+79161112233")
+        await env.settles()
+        assert written(env) == before  # the kind is not sent until all records are remapped
+        await remap.finish(env.context, env.database)
+        await env.settles()
         # The records were in sync but now map to different values, so they become conflicts.
-        assert await here.states("policy") == {"conflict": 5}
-        shown = [here.gosuslugi.doc("policy", ref) for ref in here.gosuslugi.refs("policy")]
-        assert {doc["Вид полиса"] for doc in shown} == {"Полис ОМС единого образца"}
-        assert {here.emias.doc("policy", ref)["policyType"] for ref in refs} == {"3"}
-        assert [doc["Телефон"] for doc in shown].count("+7(916)1112233") == 1
+        assert await env.states("policy") == {"conflict": 5}
+        portal_docs = [env.gosuslugi.doc("policy", ref) for ref in env.gosuslugi.refs("policy")]
+        assert {doc["Вид полиса"] for doc in portal_docs} == {"Полис ОМС единого образца"}
+        assert {env.emias.doc("policy", ref)["policyType"] for ref in refs} == {"3"}
+        assert [doc["Телефон"] for doc in portal_docs].count("+7(916)1112233") == 1
 
 
 async def test_pair_saved_before_its_batch_is_still_replanned(tmp_path: Path) -> None:
-    async with changed(tmp_path, "", SWAPPED) as (here, _):
+    async with changed(tmp_path, "", SWAPPED) as (env, _):
 
         def save(tx: Transaction) -> None:
-            work = UnitOfWork(tx, here.context, "test")
+            work = UnitOfWork(tx, env.context, "test")
             work.load([row[0] for row in tx.execute("SELECT id FROM pair")])
             work.dirty |= work.rows.keys()
             work.commit()
 
-        await here.database.write(save)
-        assert await here.states("policy") == {"level": 5}
-        await remap.finish(here.context, here.database)
-        assert await here.states("policy") == {"conflict": 5}
+        await env.database.write(save)
+        assert await env.states("policy") == {"level": 5}
+        await remap.finish(env.context, env.database)
+        assert await env.states("policy") == {"conflict": 5}
 
 
 async def test_other_kinds_are_sent_during_remapping(tmp_path: Path) -> None:
-    async with changed(tmp_path, "", SWAPPED) as (here, _):
-        mapping = here.context.mappings["organization"]
+    async with changed(tmp_path, "", SWAPPED) as (env, _):
+        mapping = env.context.mappings["organization"]
         fields = {rule.name: rule.example for rule in mapping.rule.fields} | {"parent_oid": None}
-        here.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
-        await here.settles()
-        assert await here.states("organization") == {"level": 1}
-        assert (await here.database.read(stages.stages)).read_again == {"policy"}
+        env.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
+        await env.settles()
+        assert await env.states("organization") == {"level": 1}
+        assert (await env.database.read(stages.stages)).read_again == {"policy"}
 
 
 async def test_remapping_does_not_duplicate_previously_invalid_record(tmp_path: Path) -> None:
     """Until remapping finishes, a record that looks new may have a counterpart in the database."""
-    async with changed(tmp_path, STRICTER, "", count=3) as (here, _):
+    async with changed(tmp_path, STRICTER, "", count=3) as (env, _):
         other = newcomer(8, first_name=None)
-        here.gosuslugi.put("policy", write(Side.GOSUSLUGI, other))
-        await here.settles()
-        assert written(here) == 3
-        await remap.finish(here.context, here.database)
-        await here.settles()
-        assert await here.states("policy") == {"level": 4}
-        assert len(here.gosuslugi.refs("policy")) == len(here.emias.refs("policy")) == 4
+        env.gosuslugi.put("policy", write(Side.GOSUSLUGI, other))
+        await env.settles()
+        assert written(env) == 3
+        await remap.finish(env.context, env.database)
+        await env.settles()
+        assert await env.states("policy") == {"level": 4}
+        assert len(env.gosuslugi.refs("policy")) == len(env.emias.refs("policy")) == 4
 
 
 async def test_remapping_resumes_after_restart(tmp_path: Path) -> None:
-    async with changed(tmp_path, "", SWAPPED) as (here, _):
-        assert await remap.remap_next_batch(here.context, here.database)
-        assert await here.states("policy") == {"conflict": 2, "level": 3}
-        systems = here.systems
-    async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as here:
-        await check_mapping_versions(here.context, here.database, reads=False)
-        assert await remap.remap_next_batch(here.context, here.database)
-        assert await here.states("policy") == {"conflict": 4, "level": 1}
-        await remap.finish(here.context, here.database)
-        assert await here.states("policy") == {"conflict": 5}
-        assert not (await here.database.read(stages.stages)).read_again
+    async with changed(tmp_path, "", SWAPPED) as (env, _):
+        assert await remap.remap_next_batch(env.context, env.database)
+        assert await env.states("policy") == {"conflict": 2, "level": 3}
+        systems = env.systems
+    async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as env:
+        await check_mapping_versions(env.context, env.database, reads=False)
+        assert await remap.remap_next_batch(env.context, env.database)
+        assert await env.states("policy") == {"conflict": 4, "level": 1}
+        await remap.finish(env.context, env.database)
+        assert await env.states("policy") == {"conflict": 5}
+        assert not (await env.database.read(stages.stages)).read_again
 
 
 async def test_mapping_change_during_remapping_remaps_all_records(tmp_path: Path) -> None:
     """The third version only relaxes the second, but some records are still mapped with the first."""
-    async with changed(tmp_path, "", SWAPPED) as (here, _):
-        await remap.remap_next_batch(here.context, here.database)
-        systems = here.systems
+    async with changed(tmp_path, "", SWAPPED) as (env, _):
+        await remap.remap_next_batch(env.context, env.database)
+        systems = env.systems
     wider = SWAPPED + "  - {name: birth_date, required: false}\n"
     (tmp_path / "kinds" / "policy.yaml").write_text(wider)
-    async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as here:
-        assert await check_mapping_versions(here.context, here.database) == []
-        assert await here.states("policy") == {"conflict": 5}
+    async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as env:
+        assert await check_mapping_versions(env.context, env.database) == []
+        assert await env.states("policy") == {"conflict": 5}
 
 
 async def test_running_engine_remaps_in_background(tmp_path: Path) -> None:
-    async with changed(tmp_path, "", SWAPPED) as (here, _):
+    async with changed(tmp_path, "", SWAPPED) as (env, _):
         stop = asyncio.Event()
-        running = asyncio.create_task(here.engine.run(stop))
+        running = asyncio.create_task(env.engine.run(stop))
         async with asyncio.timeout(20):
-            while here.context.rereading:
+            while env.context.rereading:
                 await asyncio.sleep(0.01)
         stop.set()
         await running
-        assert await here.states("policy") == {"conflict": 5}
+        assert await env.states("policy") == {"conflict": 5}

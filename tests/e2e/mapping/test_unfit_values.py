@@ -16,16 +16,16 @@ CAME = {"birthDate": "1980-02-31", "sex": "Z"}
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def here(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Office]:
-    async with office(tmp_path_factory.mktemp("unfit")) as made:
-        made.town.emias.put("policy", policy(1) | CAME)
-        await made.town.settles()
-        yield made
+    async with office(tmp_path_factory.mktemp("unfit")) as env:
+        env.town.emias.put("policy", policy(1) | CAME)
+        await env.town.settles()
+        yield env
 
 
 async def text_of(here: Office, role: str, path: str, lang: str) -> str:
-    async with here.browser(role) as client, client.session.get(path, params={"lang": lang}) as answer:
-        assert answer.status == 200
-        page = re.sub(r"<[^>]+>", "", (await answer.text()).partition("<main")[2])
+    async with here.browser(role) as client, client.session.get(path, params={"lang": lang}) as response:
+        assert response.status == 200
+        page = re.sub(r"<[^>]+>", "", (await response.text()).partition("<main")[2])
         return " ".join(page.split())
 
 

@@ -30,64 +30,64 @@ async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Sys
 
 async def test_changed_canary_stops_writes_until_brake_is_released(systems: Systems) -> None:
     _, watched = await level_policy(systems)
-    here, there = await level_policy(systems, skip=1)
+    gosuslugi_ref, emias_ref = await level_policy(systems, skip=1)
     settings = {"MEDMOST_SYSTEMS__EMIAS__CANARY": f"policy/{watched}"}
     await ran(systems, "sync", **settings)
     await systems.change("emias", "policies", watched, phone="+79160000001")
-    await systems.change("gosuslugi", "policies", here, Телефон="+7(916)0000002")
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)0000002")
     await ran(systems, "sync", code=1, **settings)
-    assert not await phone_there(systems, there, "+79160000002")
+    assert not await phone_there(systems, emias_ref, "+79160000002")
     await ran(
         systems, "brakes", "release", *await tripped(systems, "MM-BRAKE-CANARY", **settings), **settings
     )
-    assert await phone_there(systems, there, "+79160000002")
+    assert await phone_there(systems, emias_ref, "+79160000002")
     await ran(systems, "sync", **settings)  # the canary's current values are the new baseline
     await ran(systems, "brakes", "list", **settings)
 
 
 async def test_changed_base_url_stops_writes_until_brake_is_released(systems: Systems) -> None:
-    here, there = await level_policy(systems, skip=2)
+    gosuslugi_ref, emias_ref = await level_policy(systems, skip=2)
     settings = {BASE_URL: systems.urls["emias"].replace("127.0.0.1", "localhost")}
-    await systems.change("gosuslugi", "policies", here, Телефон="+7(916)0000003")
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)0000003")
     await ran(systems, "sync", code=1, **settings)
-    assert not await phone_there(systems, there, "+79160000003")
+    assert not await phone_there(systems, emias_ref, "+79160000003")
     held = await tripped(systems, "MM-BRAKE-RULES", **settings)
     await ran(systems, "check", **settings)
     await ran(systems, "brakes", "release", *held, **settings)
-    assert await phone_there(systems, there, "+79160000003")
+    assert await phone_there(systems, emias_ref, "+79160000003")
     await ran(systems, "audit", **settings)
     await ran(systems, "sync")  # in sync, but restoring the URL is another change
     await ran(systems, "brakes", "release", *await tripped(systems, "MM-BRAKE-RULES"))
 
 
 async def test_unmarked_simulator_receives_no_writes(systems: Systems) -> None:
-    here, there = await level_policy(systems, skip=3)
+    gosuslugi_ref, emias_ref = await level_policy(systems, skip=3)
     before = len(await systems.effects("emias", client="medmost"))
-    await systems.change("gosuslugi", "policies", here, Телефон="+7(916)0000004")
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)0000004")
     async with unmarked(systems.urls["emias"]) as elsewhere:
         settings = {BASE_URL: elsewhere}
         await ran(systems, "sync", code=1, **settings)
         held = await tripped(systems, "MM-BRAKE-ENVIRONMENT", "MM-BRAKE-RULES", **settings)
     assert len(await systems.effects("emias", client="medmost")) == before
     await ran(systems, "brakes", "release", *held)  # base_url is correct again
-    assert await phone_there(systems, there, "+79160000004")
+    assert await phone_there(systems, emias_ref, "+79160000004")
     await ran(systems, "sync")
 
 
 async def test_writes_wait_until_maintenance_ends(systems: Systems) -> None:
-    here, there = await level_policy(systems, skip=4)
+    gosuslugi_ref, emias_ref = await level_policy(systems, skip=4)
     ends = systems.folder / "systems.toml"
     usual = ends.read_text()
     ends.write_text(usual.replace("[emias]\n", '[emias]\nmaintenance = ["daily 00:00-24:00"]\n'))
-    await systems.change("gosuslugi", "policies", here, Телефон="+7(916)0000005")
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)0000005")
     await ran(systems, "sync", code=1)
-    told = await ran_status(systems, code=1)
-    assert [told["systems"][name]["maintenance"] for name in ("emias", "gosuslugi")] == [True, False]
-    assert (told["brakes"], told["deliveries"]["due"], told["deliveries"]["dead"]) == ([], 1, 0)
-    assert not await phone_there(systems, there, "+79160000005")
+    status = await ran_status(systems, code=1)
+    assert [status["systems"][name]["maintenance"] for name in ("emias", "gosuslugi")] == [True, False]
+    assert (status["brakes"], status["deliveries"]["due"], status["deliveries"]["dead"]) == ([], 1, 0)
+    assert not await phone_there(systems, emias_ref, "+79160000005")
     ends.write_text(usual)  # end the maintenance window
     await ran(systems, "sync")
-    assert await phone_there(systems, there, "+79160000005")
+    assert await phone_there(systems, emias_ref, "+79160000005")
     assert (await ran_status(systems))["systems"]["emias"]["maintenance"] is False
 
 
@@ -109,13 +109,13 @@ async def unmarked(address: str) -> AsyncIterator[str]:
         body = await request.read()
         async with session.request(
             request.method, address + request.path_qs, data=body, headers=headers
-        ) as answer:
-            kept = {
-                name: answer.headers[name]
+        ) as response:
+            response_headers = {
+                name: response.headers[name]
                 for name in ("Content-Type", "ETag", "Date")
-                if name in answer.headers
+                if name in response.headers
             }
-            return web.Response(status=answer.status, body=await answer.read(), headers=kept)
+            return web.Response(status=response.status, body=await response.read(), headers=response_headers)
 
     application = web.Application()
     application.router.add_route("*", "/{path:.*}", pass_on)

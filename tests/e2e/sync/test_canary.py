@@ -49,18 +49,20 @@ class Cage:
 
     async def run(self, *arguments: str) -> None:
         """Run a command and store its output for the leak search."""
-        ran = await command(self.systems, *arguments)
-        assert ran.code in (0, 1), str(ran)
-        self.told[f"medmost {' '.join(arguments[:2])}"] = (ran.out + ran.err).encode()
+        result = await command(self.systems, *arguments)
+        assert result.code in (0, 1), str(result)
+        self.told[f"medmost {' '.join(arguments[:2])}"] = (result.out + result.err).encode()
 
 
 @asynccontextmanager
 async def cage(folder: Path, **environ: str) -> AsyncIterator[Cage]:
     """Start the test environment, with additional `MEDMOST_…` settings from `environ`."""
     async with AsyncExitStack() as stack:
-        letters, kept = Letters(), ("--state", str(folder / "kept.db"))
+        letters, state_arguments = Letters(), ("--state", str(folder / "kept.db"))
         port = stack.enter_context(mail_server(letters))
-        systems = await stack.enter_async_context(stand(folder, people=20, seed=31, arguments=kept))
+        systems = await stack.enter_async_context(
+            stand(folder, people=20, seed=31, arguments=state_arguments)
+        )
         ways = {system: await stack.enter_async_context(between(systems.urls[system])) for system in SYSTEMS}
         settings = systems.folder / "medmost.toml"
         person = f'\n[[contacts.people]]\nname = "Дежурный"\nurls = ["{mailbox(port)}"]\n'
@@ -75,9 +77,9 @@ async def cage(folder: Path, **environ: str) -> AsyncIterator[Cage]:
 async def move_in(here: Cage) -> str:
     """Create and link the canary's policy in EMIAS, and return its Gosuslugi ID."""
     _, _, like = (await policies_at_both(here.systems, 1))[0]
-    shown = await here.systems.record("emias", "policies", like)
-    assert shown is not None
-    body = plain(shown) | {
+    emias_policy = await here.systems.record("emias", "policies", like)
+    assert emias_policy is not None
+    body = plain(emias_policy) | {
         "policyNumber": CANARY.policy_number, "lastName": CANARY.last_name, "firstName": CANARY.first_name,
         "secondName": CANARY.patronymic, "birthDate": CANARY.birth_date, "sex": "F", "snils": CANARY.snils,
         "phone": CANARY.phone, "email": CANARY.email,
@@ -161,10 +163,10 @@ async def fall_ill(here: Cage, portal: str) -> None:
     await here.seen("emias", "policies", phone=CANARY.new_phone)
     await systems.faults("emias", {"effect": "webhook-lost"})
     oid = next(iter((await systems.export("emias", "organizations")).values()))["oid"]
-    made = await systems.act(
+    created = await systems.act(
         "emias", "POST", "vaccinations", vaccination(CANARY.policy_number, oid) | {"doseNumber": 3}
     )
-    emias.edits[str(made["id"])] = lambda record: record | {"doseNumber": [CANARY.wrong_dose]}
+    emias.edits[str(created["id"])] = lambda record: record | {"doseNumber": [CANARY.wrong_dose]}
     before = (await here.running.status())["kinds"]["vaccination"]["invalid"]
 
     async def one_more() -> bool:
@@ -199,7 +201,7 @@ async def disagree(here: Cage, portal: str) -> None:
 
 
 async def subject(here: Cage, words: str) -> bool:
-    return any(words in str(letter["Subject"]) for letter in here.letters.taken)
+    return any(words in str(email["Subject"]) for email in here.letters.taken)
 
 
 # Output collected from medmost.
@@ -207,14 +209,14 @@ async def listen(here: Cage) -> None:
     """Collect the output of pages, metrics, commands and the control socket, and all emails and URLs."""
     for page in (*PAGES, "/metrics", "/api/v1/status", "/health/ready"):
         here.told[page] = (await here.running.get(page)).encode()
-    for do, told in (
+    for do, operation_arguments in (
         ("status", {}),
         ("conflicts.list", {}),
         ("link.list", {}),
         ("dead.list", {}),
         ("audit", {}),
     ):
-        here.told[f"socket {do}"] = as_bytes(await answered(here.systems, do, **told))
+        here.told[f"socket {do}"] = as_bytes(await answered(here.systems, do, **operation_arguments))
     here.told["socket pairs.show"] = as_bytes(await pair_cards(here))
     for name in (
         ("status",),
@@ -228,11 +230,11 @@ async def listen(here: Cage) -> None:
     await here.run("config", "show")
     await here.run("journal", "verify")
     await here.run("backup", str(here.systems.folder / "copy.db"))
-    here.told["letters"] = b"\n".join(letter.as_bytes() for letter in here.letters.taken)
+    here.told["letters"] = b"\n".join(email.as_bytes() for email in here.letters.taken)
     here.told["letters, decoded"] = "\n".join(
-        f"{letter['Subject']}\n{part.get_content()}"
-        for letter in here.letters.taken
-        for part in letter.walk()
+        f"{email['Subject']}\n{part.get_content()}"
+        for email in here.letters.taken
+        for part in email.walk()
         if part.get_content_maintype() == "text"
     ).encode()
     for system, way in here.ways.items():
@@ -260,16 +262,16 @@ async def human_log(systems: Systems) -> bytes:
     )  # fmt: skip
     os.close(writing)
     os.set_blocking(reading, False)
-    said, deadline = b"", time.monotonic() + 40
-    while len(said) < 600 and time.monotonic() < deadline:  # it starts, polls and logs errors
-        said += _chunk(reading)
+    output, deadline = b"", time.monotonic() + 40
+    while len(output) < 600 and time.monotonic() < deadline:  # it starts, polls and logs errors
+        output += _chunk(reading)
         await asyncio.sleep(0.1)
     process.terminate()
     await process.wait()
     while chunk := _chunk(reading):
-        said += chunk
+        output += chunk
     os.close(reading)
-    return said
+    return output
 
 
 def _chunk(reading: int) -> bytes:
@@ -280,35 +282,35 @@ def _chunk(reading: int) -> bytes:
 
 
 async def test_personal_data_does_not_leak(tmp_path: Path) -> None:
-    async with cage(tmp_path) as here:
-        portal = await move_in(here)
-        await live(here)
-        await fall_ill(here, portal)
-        await listen(here)
-        folder = here.systems.folder
+    async with cage(tmp_path) as env:
+        portal = await move_in(env)
+        await live(env)
+        await fall_ill(env, portal)
+        await listen(env)
+        folder = env.systems.folder
         wal = folder / "state.db-wal"
         assert wal.stat().st_size > 0
-        here.told["the write-ahead log while it is in use"] = wal.read_bytes()
-        here.told["the state while it is in use"] = (folder / "state.db").read_bytes()
+        env.told["the write-ahead log while it is in use"] = wal.read_bytes()
+        env.told["the state while it is in use"] = (folder / "state.db").read_bytes()
         flown = as_bytes(
-            [await here.systems.export(s, c) for s in SYSTEMS for c in ("policies", "visits", "results")]
+            [await env.systems.export(s, c) for s in SYSTEMS for c in ("policies", "visits", "results")]
         )
-        assert await here.running.process.stop() == 0
-        here.told["log for machines"] = here.running.logged().encode()
-        here.told["log for people"] = await human_log(here.systems)
+        assert await env.running.process.stop() == 0
+        env.told["log for machines"] = env.running.logged().encode()
+        env.told["log for people"] = await human_log(env.systems)
         with closing(sqlite3.connect(folder / "state.db")) as db:
             entries = [str(row[0]).encode() for row in db.execute("SELECT entry FROM journal")]
-        here.told["journal"] = b"\n".join(entries)
+        env.told["journal"] = b"\n".join(entries)
         for name in ("log for machines", "log for people", "journal", "letters", "URLs at emias", "/metrics"):
-            assert len(here.told[name]) > 100, name
-        found = {name: left for name, said in here.told.items() if (left := traces(CANARY, said))}
+            assert len(env.told[name]) > 100, name
+        found = {name: left for name, output in env.told.items() if (left := traces(CANARY, output))}
         # The account ID is listed because an operator needs it to revoke a link.
         for name in ("socket link.list", "medmost link list"):
-            assert {one.partition(" as ")[0] for one in found.pop(name)} == {"oid"}
+            assert {trace.partition(" as ")[0] for trace in found.pop(name)} == {"oid"}
         assert found == {}
         assert traces_in_folder(CANARY, folder) == []
-    seen = {one.partition(" as ")[0] for one in traces(CANARY, flown)}
-    assert len(seen) > 15  # the data did pass through medmost, and the search can detect it
+    detected = {trace.partition(" as ")[0] for trace in traces(CANARY, flown)}
+    assert len(detected) > 15  # the data did pass through medmost, and the search can detect it
 
 
 def test_leak_search_finds_every_value_in_every_encoding(tmp_path: Path) -> None:

@@ -30,11 +30,11 @@ async def test_systems_synchronize_through_broker(
     }
     async with stand(tmp_path, people=PEOPLE, seed=33) as systems:
         systems.environ.update(engines)
-        linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
+        linked = {str(citizen["policy_number"]) for citizen in await link_everyone(systems)}
         async with medmost(systems) as running:
             taken = await comes_level(systems, running, linked, 60 + PEOPLE)
-            told = await running.status()
-            assert told["queue"] == {"broker": name, "code": None}
+            status = await running.status()
+            assert status["queue"] == {"broker": name, "code": None}
             assert await doubled(systems) == []
-    pairs = sum(kind["pairs"] for kind in told["kinds"].values())
+    pairs = sum(kind["pairs"] for kind in status["kinds"].values())
     record_property(f"a world over {name}", f"{PEOPLE} people, {pairs} pairs level after {taken:.0f} s")

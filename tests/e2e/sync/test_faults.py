@@ -33,7 +33,7 @@ SEED = int(os.environ.get("MEDMOST_FAULTS_SEED") or 5)
 async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
     """Start both systems and medmost, and wait until they are in sync."""
     async with stand(tmp_path_factory.mktemp("town"), people=20, seed=SEED) as systems:
-        linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
+        linked = {str(citizen["policy_number"]) for citizen in await link_everyone(systems)}
         async with medmost(systems, poll=(1, 1), **SETTINGS) as running:
             await comes_level(systems, running, linked)
             yield Town(systems, running, linked, 0)
@@ -60,9 +60,9 @@ async def test_systems_converge_after_each_fault(tmp_path: Path, capsys: pytest.
                 for number, (effects, mixture) in enumerate(parts)
             )
         )  # fmt: skip
-    told = [one for town in played for one in town]
-    assert all(one.fired > 0 for one in told), [str(one) for one in told]
-    assert sum(one.acts for one in told) > 1000
+    fault_runs = [fault_run for town in played for fault_run in town]
+    assert all(fault_run.fired > 0 for fault_run in fault_runs), [str(fault_run) for fault_run in fault_runs]
+    assert sum(fault_run.acts for fault_run in fault_runs) > 1000
 
 
 @pytest.mark.slow
@@ -87,16 +87,16 @@ async def changed_policies(systems: Systems, system: str) -> list[Body]:
         "gosuslugi": ("Электронная почта", "редакция", 1),
         "emias": ("validTo", "version", 2),
     }
-    name, version, place = own[system]
+    name, version, index = own[system]
     records = await systems.export(system, "policies")
     changed = []
     for number, found in enumerate(sorted(await policies_at_both(systems, 4))):
-        record = records[found[place]]
+        record = records[found[index]]
         value = "2031-12-31" if system == "emias" else f"batch-{number}@post.example"
         changed.append(
             {
                 "method": "PUT",
-                "id": found[place],
+                "id": found[index],
                 version: record[version],
                 "record": plain(record) | {name: value},
             }
@@ -115,9 +115,9 @@ async def batch(systems: Systems, system: str, operations: list[Body]) -> list[i
     }[system]
     async with systems.session.post(
         systems.urls[system] + path, json={sent: operations}, headers=headers
-    ) as answer:
-        assert answer.status in (200, 207), await answer.text()
-        return [row["status"] for row in (await answer.json())[got]]
+    ) as response:
+        assert response.status in (200, 207), await response.text()
+        return [row["status"] for row in (await response.json())[got]]
 
 
 def test_every_simulator_fault_is_covered() -> None:

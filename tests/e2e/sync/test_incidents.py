@@ -36,14 +36,14 @@ async def test_read_returning_another_patient_quarantines_pair(tmp_path: Path) -
         await systems.change("emias", "policies", ref, validFrom="2020-02-03")
         await command(systems, "sync")
         await systems.faults("gosuslugi")
-        told = (await command(systems, "status", "--json")).json()
-        assert told["kinds"]["policy"]["quarantined"] == 1
-        ran = await command(systems, "pairs", "release", "policy", row["policyNumber"])
-        assert ran.code == 0, str(ran)
+        status = (await command(systems, "status", "--json")).json()
+        assert status["kinds"]["policy"]["quarantined"] == 1
+        result = await command(systems, "pairs", "release", "policy", row["policyNumber"])
+        assert result.code == 0, str(result)
         await command(systems, "sync")
-        told = (await command(systems, "status", "--json")).json()
-        assert told["kinds"]["policy"]["quarantined"] == 0
-        shown = (await systems.export("gosuslugi", "policies")).values()
-        assert [one["Номер полиса"] for one in shown if one.get("Дата выдачи") == "03.02.2020"] == [
-            row["policyNumber"]
-        ]
+        status = (await command(systems, "status", "--json")).json()
+        assert status["kinds"]["policy"]["quarantined"] == 0
+        portal_docs = (await systems.export("gosuslugi", "policies")).values()
+        assert [
+            record["Номер полиса"] for record in portal_docs if record.get("Дата выдачи") == "03.02.2020"
+        ] == [row["policyNumber"]]

@@ -48,7 +48,7 @@ async def held_while_all_change(here: Town) -> list[str]:
             here.emias.edit("policy", ref, phone="+79990000001", validFrom="2016-04-01")
             await here.engine.pollers[Side.EMIAS].poll_once("policy")
         await here.settles()
-    assert [one[:2] for one in await held(here)] == [("lost", "phone")]
+    assert [finding[:2] for finding in await held(here)] == [("lost", "phone")]
     return refs
 
 
@@ -66,76 +66,76 @@ async def test_each_batch_is_a_separate_transaction(tmp_path: Path, monkeypatch:
         put_back(work, **entry)
 
     monkeypatch.setattr(UnitOfWork, "commit", counted)
-    async with town(tmp_path) as here:
-        refs = await held_while_all_change(here)
-        await let_go(here)
-        assert await left(here) == 1
-        await here.settles()
-        assert await left(here) == 0
+    async with town(tmp_path) as env:
+        refs = await held_while_all_change(env)
+        await let_go(env)
+        assert await left(env) == 1
+        await env.settles()
+        assert await left(env) == 0
         assert len(sizes) > COUNT / PART / 2
         assert max(sizes) <= PART
-        await here.settles()
-        assert {partner(here, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
-        assert await here.states("policy") == {"level": COUNT}
+        await env.settles()
+        assert {partner(env, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
+        assert await env.states("policy") == {"level": COUNT}
 
 
 async def test_nothing_is_sent_before_record_is_reread(tmp_path: Path) -> None:
     """Also check that the remaining work resumes after a restart."""
-    async with town(tmp_path) as here:
-        refs = await held_while_all_change(here)
-        await let_go(here)
-        here.gosuslugi.edit("policy", of(here, refs[-1]), **{"Электронная почта": "new@post.example"})
-        await here.engine.pollers[Side.GOSUSLUGI].poll_once("policy")
-        before = here.emias.written()
-        await here.engine.deliverers[Side.EMIAS].run_until_idle(0.1)
-        assert here.emias.written() == before
-        assert (await here.database.read(deliveries.pending))["waiting"] == 1
-        systems = here.systems
-    async with town(tmp_path, systems=systems) as here:
-        await check_mapping_versions(here.context, here.database)
-        assert await left(here) == 1
-        await here.settles()
-        await here.settles()
-        assert await left(here) == 0
-        assert here.emias.doc("policy", refs[-1])["email"] == "new@post.example"
-        assert here.emias.doc("policy", refs[-1])["phone"] == "+79990000001"
-        assert {partner(here, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
+    async with town(tmp_path) as env:
+        refs = await held_while_all_change(env)
+        await let_go(env)
+        env.gosuslugi.edit("policy", of(env, refs[-1]), **{"Электронная почта": "new@post.example"})
+        await env.engine.pollers[Side.GOSUSLUGI].poll_once("policy")
+        before = env.emias.written()
+        await env.engine.deliverers[Side.EMIAS].run_until_idle(0.1)
+        assert env.emias.written() == before
+        assert (await env.database.read(deliveries.pending))["waiting"] == 1
+        systems = env.systems
+    async with town(tmp_path, systems=systems) as env:
+        await check_mapping_versions(env.context, env.database)
+        assert await left(env) == 1
+        await env.settles()
+        await env.settles()
+        assert await left(env) == 0
+        assert env.emias.doc("policy", refs[-1])["email"] == "new@post.example"
+        assert env.emias.doc("policy", refs[-1])["phone"] == "+79990000001"
+        assert {partner(env, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
 
 
 async def test_each_journal_entry_is_visited_once(tmp_path: Path) -> None:
     """Include entries that have the same timestamp."""
-    async with town(tmp_path) as here:
+    async with town(tmp_path) as env:
 
         def written(tx: Any) -> list[set[int]]:
             for number in range(1, 9):
                 writer, at = "ab"[number % 2], 10.0 + number // 4
                 journal.append(tx, writer, at, {"act": "test", "pairs": {str(number): "level"}}, [])
-            found, place = [], Place(10.0)
-            while place is not None:
-                some, place = journal.pairs_after(tx, place, 11.5, 2)
+            found, position = [], Place(10.0)
+            while position is not None:
+                some, position = journal.pairs_after(tx, position, 11.5, 2)
                 found.append(some)
             return found
 
-        found = await here.database.write(written)
+        found = await env.database.write(written)
         assert sorted(pair for some in found for pair in some) == [1, 2, 3, 4, 5, 6, 7]
 
 
 async def test_manual_sync_delivers_every_batch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Cover the path that `medmost sync` and `medmost stage set` use if no server is running."""
     monkeypatch.setattr(wakeups, "BATCH_SIZE", 3)
-    async with town(tmp_path) as here:
-        await check_mapping_versions(here.context, here.database)
-        policies(here, 8)
-        for poller in here.engine.pollers.values():
+    async with town(tmp_path) as env:
+        await check_mapping_versions(env.context, env.database)
+        policies(env, 8)
+        for poller in env.engine.pollers.values():
             await poller.poll_once("policy")
-        later = here.context.clock.now() + 3600
+        later = env.context.clock.now() + 3600
 
         def hold_all(tx: Any) -> None:
             tx.execute("UPDATE delivery SET state = 'waiting', reason = 'stage', not_before = ?", (later,))
 
-        await here.database.write(hold_all)
-        assert (await here.database.read(deliveries.pending))["waiting"] == 8
-        await here.database.write(lambda tx: wakeups.release(tx, "gosuslugi", ["stage"]))
-        assert (await here.database.read(deliveries.pending))["waiting"] == 5
-        await here.engine.run_until_idle(0.1)
-        assert sum((await here.database.read(deliveries.pending)).values()) == 0
+        await env.database.write(hold_all)
+        assert (await env.database.read(deliveries.pending))["waiting"] == 8
+        await env.database.write(lambda tx: wakeups.release(tx, "gosuslugi", ["stage"]))
+        assert (await env.database.read(deliveries.pending))["waiting"] == 5
+        await env.engine.run_until_idle(0.1)
+        assert sum((await env.database.read(deliveries.pending)).values()) == 0

@@ -40,15 +40,15 @@ BRAKES = {
 
 @pytest.fixture
 async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as made:
-        yield made
+    async with office(tmp_path) as env:
+        yield env
 
 
 async def sends(client: Client, place: str, **form: Any) -> tuple[int, str]:
     """Submit the limits form and return the response status and text."""
-    told = {"_csrf": client.mark, **form}
-    async with client.session.post(f"/limits/{place}", data=told, allow_redirects=False) as answer:
-        return answer.status, await answer.text()
+    data = {"_csrf": client.mark, **form}
+    async with client.session.post(f"/limits/{place}", data=data, allow_redirects=False) as response:
+        return response.status, await response.text()
 
 
 async def test_changed_limits_apply_immediately_and_persist(here: Office) -> None:
@@ -57,10 +57,10 @@ async def test_changed_limits_apply_immediately_and_persist(here: Office) -> Non
         assert (await sends(client, "poll", min="6", max="7,5"))[0] == 303
         assert (await sends(client, "emias", per_minute="900", reason="просит ЕМИАС"))[0] == 303
         assert (await client.ask("PUT", "/api/v1/limits/brakes", {"values": BRAKES}))[0] == 200
-        _, told = await client.ask("GET", "/api/v1/schedule")
+        _, response = await client.ask("GET", "/api/v1/schedule")
     assert (engine.schedule.pace, engine.freshness.pace) == (PollInterval(360, 450), PollInterval(360, 450))
     assert (here.town.emias.allowed, context.limits.deletes) == (900, Limit(10, 5, 50))
-    assert {place: one["by"] for place, one in told["changed"].items()} == dict.fromkeys(
+    assert {section: entry["by"] for section, entry in response["changed"].items()} == dict.fromkeys(
         ("poll", "emias", "brakes"), "senior"
     )
     _, journal = await here.does("journal.page", act="limits.set")
@@ -77,33 +77,33 @@ async def test_changed_limits_apply_immediately_and_persist(here: Office) -> Non
 async def test_every_worker_applies_changed_limit(fresh_postgresql: FreshDatabase) -> None:
     """Check that a change made by one process applies to another that shares the database."""
     url = fresh_postgresql()
-    here, there = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
+    first_db, second_db = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
     engine = Engine(
-        Context(dict(mappings()), Cipher(MASTER)), there, dict(systems), Doorbell(), PollInterval()
+        Context(dict(mappings()), Cipher(MASTER)), second_db, dict(systems), Doorbell(), PollInterval()
     )
     stop = asyncio.Event()
     heeding = asyncio.create_task(LiveSettings(CONFIG, engine).keep(stop, every=0.05))
-    wish = Change(values={"per_minute": 700, "maintenance": ["daily 00:00-24:00"]}, by="anna", at=0)
-    await here.write(lambda tx: store_override(tx, "emias", wish))
+    override = Change(values={"per_minute": 700, "maintenance": ["daily 00:00-24:00"]}, by="anna", at=0)
+    await first_db.write(lambda tx: store_override(tx, "emias", override))
     async with asyncio.timeout(20):
         while systems[Side.EMIAS].allowed != 700:
             await asyncio.sleep(0.02)
     assert engine.context.in_maintenance(Side.EMIAS)
     stop.set()
     await heeding
-    for database in (here, there):
+    for database in (first_db, second_db):
         await database.close()
 
 
 async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) -> None:
     """Check that the hold and release of the phone field by one process apply to the other."""
     url, where = fresh_postgresql(), (Side.EMIAS, "policy")
-    here, there = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
+    first_db, second_db = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
     first, engine = [
         Engine(Context(dict(mappings()), Cipher(MASTER)), database, dict(systems), Doorbell(), PollInterval())
-        for database in (here, there)
+        for database in (first_db, second_db)
     ]
     stop = asyncio.Event()
     heeding = asyncio.create_task(LiveSettings(CONFIG, engine).keep(stop, every=0.05))
@@ -119,13 +119,13 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
         work.commit()
 
     for act, held in ((lose, {where: frozenset(["phone"])}), (regain, {})):
-        await here.write(act)
+        await first_db.write(act)
         async with asyncio.timeout(20):
             while engine.context.watch.held != held:
                 await asyncio.sleep(0.02)
     stop.set()
     await heeding
-    for database in (here, there):
+    for database in (first_db, second_db):
         await database.close()
 
 

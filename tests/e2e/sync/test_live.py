@@ -45,7 +45,7 @@ class Live:
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def live(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Live]:
     async with stand(tmp_path_factory.mktemp("live"), people=60, seed=5) as systems:
-        linked = [one for one in await link_everyone(systems) if not one["planted"]]
+        linked = [citizen for citizen in await link_everyone(systems) if not citizen["planted"]]
         async with medmost(systems, poll=HOUR) as running:
             await settled(running)
             await webhooks_arrive(systems)
@@ -53,9 +53,9 @@ async def live(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Live]:
 
 
 async def measured(what: str, look: Callable[[], Awaitable[Any]]) -> Any:
-    began = time.monotonic()
+    started_at = time.monotonic()
     found = await until(look, what, GENEROUS)
-    print(f"{what}: {time.monotonic() - began:.2f} s")  # noqa: T201  # the measured latency is a result
+    print(f"{what}: {time.monotonic() - started_at:.2f} s")  # noqa: T201  # the measured latency is a result
     return found
 
 
@@ -80,12 +80,17 @@ async def test_cancellation_in_emias_reaches_gosuslugi(live: Live) -> None:
     systems, hour, number = live.systems, live.hour(), live.linked[1]["policy_number"]
     booked = await systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
     key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
-    there = await until(lambda: at_other(systems, "emias", "visits", **key), "the booking at EMIAS")
-    await systems.change("emias", "visits", there["id"], status="CANCELLED", cancelReason="Врач заболел")
+    emias_visit = await until(lambda: at_other(systems, "emias", "visits", **key), "the booking at EMIAS")
+    await systems.change(
+        "emias", "visits", emias_visit["id"], status="CANCELLED", cancelReason="Врач заболел"
+    )
 
     async def cancelled() -> bool:
-        shown = await systems.record("gosuslugi", "visits", str(booked["id"])) or {}
-        return (shown.get("Статус записи"), shown.get("Причина отмены")) == ("Отменена", "Врач заболел")
+        portal_visit = await systems.record("gosuslugi", "visits", str(booked["id"])) or {}
+        return (portal_visit.get("Статус записи"), portal_visit.get("Причина отмены")) == (
+            "Отменена",
+            "Врач заболел",
+        )
 
     await measured("cancelled at EMIAS, at Gosuslugi", cancelled)
 
@@ -127,20 +132,24 @@ async def test_booking_of_taken_slot_is_rejected(live: Live) -> None:
     booked = await systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(second["policy_number"]))
 
     async def rejected() -> Body | None:
-        shown = await systems.record("gosuslugi", "visits", str(booked["id"])) or {}
-        return shown if shown.get("Статус записи") == "Отклонена" else None
+        portal_visit = await systems.record("gosuslugi", "visits", str(booked["id"])) or {}
+        return portal_visit if portal_visit.get("Статус записи") == "Отклонена" else None
 
-    shown = await measured("a slot taken meanwhile, rejected at Gosuslugi", rejected)
-    assert "занят" in shown["Причина отмены"].lower()
-    assert "SIM_" not in shown["Причина отмены"]
+    portal_visit = await measured("a slot taken meanwhile, rejected at Gosuslugi", rejected)
+    assert "занят" in portal_visit["Причина отмены"].lower()
+    assert "SIM_" not in portal_visit["Причина отмены"]
     page = await cabinet_page(systems, second["login"])
     assert "Отклонена" in page
-    assert shown["Причина отмены"] in page
+    assert portal_visit["Причина отмены"] in page
     visits = (await systems.export("emias", "visits")).values()
-    assert [one["policyNumber"] for one in visits if one.get("startTime") == hour.slot["startTime"]
-            and one.get("scheduleId") == hour.schedule["scheduleId"]] == [first["policy_number"]]  # fmt: skip
-    told = await live.running.quiet()
-    assert told["kinds"]["visit"]["refused"] == told["kinds"]["visit"]["behind"] == 0
+    assert [
+        visit["policyNumber"]
+        for visit in visits
+        if visit.get("startTime") == hour.slot["startTime"]
+        and visit.get("scheduleId") == hour.schedule["scheduleId"]
+    ] == [first["policy_number"]]
+    status = await live.running.quiet()
+    assert status["kinds"]["visit"]["refused"] == status["kinds"]["visit"]["behind"] == 0
 
 
 async def test_duplicate_reordered_and_forged_webhooks_cause_no_extra_writes(live: Live) -> None:
@@ -163,12 +172,12 @@ async def test_duplicate_reordered_and_forged_webhooks_cause_no_extra_writes(liv
     }
     await asyncio.gather(
         *(
-            systems.change("gosuslugi", "policies", there, Телефон=phones[number])
-            for number, there, _ in policies[:BURST]
+            systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон=phones[number])
+            for number, gosuslugi_ref, _ in policies[:BURST]
         ),
         *(
-            systems.change("emias", "policies", here, attachment={"lpuOid": clinics[number]})
-            for number, _, here in policies[BURST:]
+            systems.change("emias", "policies", emias_ref, attachment={"lpuOid": clinics[number]})
+            for number, _, emias_ref in policies[BURST:]
         ),
     )
 
@@ -178,28 +187,32 @@ async def test_duplicate_reordered_and_forged_webhooks_cause_no_extra_writes(liv
         Each change and each echo of medmost's writes is sent six times, in addition to forged webhooks.
         """
         now = await running.metrics()
-        told = {
+        webhook_counts = {
             name: value - counted.get(name, 0)
             for name, value in now.items()
             if name.startswith("medmost_webhooks_total")
         }
-        return told if sum(told.values()) >= 2 * 6 * 2 * BURST else None
+        return webhook_counts if sum(webhook_counts.values()) >= 2 * 6 * 2 * BURST else None
 
-    told = await until(heard, "all webhooks", 60)
+    webhook_counts = await until(heard, "all webhooks", 60)
     await running.quiet()
     for system in SYSTEMS:
         await systems.faults(system)
         effects = await systems.effects(system, before[system])
         assert Counter(effect["client"] == "person" for effect in effects) == {True: BURST, False: BURST}
         assert max(Counter((effect["client"], str(effect["id"])) for effect in effects).values()) == 1
-        assert told[f'medmost_webhooks_total{{outcome="bad_signature",system="{system}"}}'] > 0
-        assert told[f'medmost_webhooks_total{{outcome="duplicate",system="{system}"}}'] >= 5 * BURST
-    here = {one["policyNumber"]: one for one in (await systems.export("emias", "policies")).values()}
-    there = {one["Номер полиса"]: one for one in (await systems.export("gosuslugi", "policies")).values()}
+        assert webhook_counts[f'medmost_webhooks_total{{outcome="bad_signature",system="{system}"}}'] > 0
+        assert webhook_counts[f'medmost_webhooks_total{{outcome="duplicate",system="{system}"}}'] >= 5 * BURST
+    emias_policies = {
+        record["policyNumber"]: record for record in (await systems.export("emias", "policies")).values()
+    }
+    portal_policies = {
+        record["Номер полиса"]: record for record in (await systems.export("gosuslugi", "policies")).values()
+    }
     for number, phone in phones.items():
-        assert here[number]["phone"] == phone.replace("(", "").replace(")", "")
+        assert emias_policies[number]["phone"] == phone.replace("(", "").replace(")", "")
     for number, oid in clinics.items():
-        assert there[number]["Поликлиника прикрепления"] == oid
+        assert portal_policies[number]["Поликлиника прикрепления"] == oid
 
 
 async def test_polling_recovers_lost_webhooks(live: Live) -> None:
@@ -216,7 +229,7 @@ async def test_polling_recovers_lost_webhooks(live: Live) -> None:
         await systems.act("emias", "POST", "results", analysis(number, oid))
         await systems.act("emias", "POST", "vaccinations", vaccination(number, oid, "Совигрипп-М"))
         key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
-        there = await until(
+        emias_visit = await until(
             lambda: at_other(systems, "emias", "visits", **key), "the next poll of Gosuslugi", 15
         )
 
@@ -225,13 +238,15 @@ async def test_polling_recovers_lost_webhooks(live: Live) -> None:
             return "25-гидроксивитамин D" in text and "Совигрипп-М" in text
 
         await until(on_page, "the next poll of EMIAS", 15)
-        await systems.change("emias", "visits", there["id"], status="CANCELLED", cancelReason="Врач заболел")
+        await systems.change(
+            "emias", "visits", emias_visit["id"], status="CANCELLED", cancelReason="Врач заболел"
+        )
         wanted = {"id": booked["id"], "Статус записи": "Отменена"}
         await until(
             lambda: at_other(systems, "gosuslugi", "visits", **wanted), "the cancellation by polling", 15
         )
-        heard = {
+        webhook_counts = {
             name: value for name, value in (await running.metrics()).items() if "webhooks_total{" in name
         }
-        news = [value for name, value in heard.items() if 'outcome="duplicate"' not in name]
-        assert sum(news) == 0, heard  # a webhook whose response was lost in the restart is resent
+        news = [value for name, value in webhook_counts.items() if 'outcome="duplicate"' not in name]
+        assert sum(news) == 0, webhook_counts  # a webhook whose response was lost in the restart is resent

@@ -22,13 +22,15 @@ MOSCOW = timezone(timedelta(hours=3))
 
 async def test_moved_visit_keeps_its_portal_record(tmp_path: Path) -> None:
     async with stand(tmp_path, people=40, seed=5) as systems:
-        linked = {one["policy_number"] for one in await link_everyone(systems)}
+        linked = {citizen["policy_number"] for citizen in await link_everyone(systems)}
         assert (await command(systems, "migrate")).code == 0
         slots = [
-            one for one in (await systems.export("emias", "slots")).values() if one.get("status") == "FREE"
+            record
+            for record in (await systems.export("emias", "slots")).values()
+            if record.get("status") == "FREE"
         ]
         schedules = await systems.export("emias", "schedules")
-        by_id = {one["scheduleId"]: one for one in schedules.values() if "scheduleId" in one}
+        by_id = {record["scheduleId"]: record for record in schedules.values() if "scheduleId" in record}
         first, second = _two_hours(slots)
         schedule = by_id[first["scheduleId"]]
         body = {
@@ -45,10 +47,13 @@ async def test_moved_visit_keeps_its_portal_record(tmp_path: Path) -> None:
             booked = await systems.act("emias", "POST", "visits", body)
 
             async def at_portal(when: str) -> dict[str, Any] | None:
-                shown = datetime.fromisoformat(when).strftime("%d.%m.%Y %H:%M")
-                for one in (await systems.export("gosuslugi", "visits")).values():
-                    if one.get("Номер полиса") == body["policyNumber"] and one.get("Начало приёма") == shown:
-                        return one
+                portal_time = datetime.fromisoformat(when).strftime("%d.%m.%Y %H:%M")
+                for record in (await systems.export("gosuslugi", "visits")).values():
+                    if (
+                        record.get("Номер полиса") == body["policyNumber"]
+                        and record.get("Начало приёма") == portal_time
+                    ):
+                        return record
                 return None
 
             before = await until(lambda: at_portal(first["startTime"]), "the visit at the portal", within=60)
@@ -70,11 +75,11 @@ async def test_moved_visit_keeps_its_portal_record(tmp_path: Path) -> None:
 def _two_hours(slots: list[dict[str, Any]]) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return two free slots of one schedule that are more than three hours away."""
     horizon = datetime.now().astimezone() + timedelta(hours=3)
-    later = [one for one in slots if datetime.fromisoformat(one["startTime"]) > horizon]
-    for one in later:
+    later = [record for record in slots if datetime.fromisoformat(record["startTime"]) > horizon]
+    for record in later:
         for other in later:
-            if one["scheduleId"] == other["scheduleId"] and one["startTime"] < other["startTime"]:
-                return one, other
+            if record["scheduleId"] == other["scheduleId"] and record["startTime"] < other["startTime"]:
+                return record, other
     raise AssertionError("the world has no two free slots of one schedule")
 
 
@@ -82,62 +87,62 @@ async def test_visit_moved_twice_keeps_portal_record_if_last_move_arrives_first(
     tmp_path: Path,
 ) -> None:
     """Deliver only the last of three webhooks, so medmost must fetch the unknown predecessors."""
-    async with town(tmp_path) as here:
-        number, booked = await _patient(here)
+    async with town(tmp_path) as env:
+        number, booked = await _patient(env)
         hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11, 12)]
-        here.emias.put("visit", booked | {"startTime": hours[0].isoformat()}, "1")
-        await here.settles()
-        (before,), portal = _on_that_day(here, number), here.gosuslugi.written("visit")[-1].ref
+        env.emias.put("visit", booked | {"startTime": hours[0].isoformat()}, "1")
+        await env.settles()
+        (before,), portal = _on_that_day(env, number), env.gosuslugi.written("visit")[-1].ref
         ended = {"status": "CANCELLED", "movedTo": "3", "movedFrom": "1"}
-        here.emias.put("visit", booked | {"startTime": hours[2].isoformat(), "movedFrom": "2"}, "3")
-        here.emias.put("visit", booked | ended | {"startTime": hours[1].isoformat()}, "2")
-        here.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
-        receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, "whsec_" + "AAAA" * 8)
+        env.emias.put("visit", booked | {"startTime": hours[2].isoformat(), "movedFrom": "2"}, "3")
+        env.emias.put("visit", booked | ended | {"startTime": hours[1].isoformat()}, "2")
+        env.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
+        receiver = Receiver(env.context, env.database, env.emias, env.engine.bell, "whsec_" + "AAAA" * 8)
         assert (
             await receiver._ingest("n-1", "visit", {"collection": "visits", "id": "3", "version": 1})
             == "accepted"
         )
-        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
-        await here.settles()
-        (after,) = _on_that_day(here, number)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+        await env.settles()
+        (after,) = _on_that_day(env, number)
         assert after == before | {"Начало приёма": f"{hours[2]:%d.%m.%Y %H:%M}"}
-        assert here.gosuslugi.written("visit")[-1].ref == portal
+        assert env.gosuslugi.written("visit")[-1].ref == portal
 
 
 @pytest.mark.parametrize("how", ["called off", "both called off", "deleted", "moved on"])
 async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Path, how: str) -> None:
     """Move a visit in EMIAS to a time that the patient just booked on the portal, then free it."""
-    async with town(tmp_path) as here:
-        number, booked = await _patient(here)
+    async with town(tmp_path) as env:
+        number, booked = await _patient(env)
         first, second = (datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11))
-        here.emias.put("visit", booked | {"startTime": first.isoformat()}, "1")
-        await here.settles()
-        (before,) = _on_that_day(here, number)
-        at_portal = here.gosuslugi.put("visit", before | {"Начало приёма": f"{second:%d.%m.%Y %H:%M}"})
-        await here.engine.poll_once()  # not yet delivered to EMIAS
-        here.emias.put("visit", booked | {"startTime": second.isoformat(), "movedFrom": "1"}, "2")
-        here.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
-        await here.settles()
-        assert (await here.states("visit"))["ambiguous"] == 2
+        env.emias.put("visit", booked | {"startTime": first.isoformat()}, "1")
+        await env.settles()
+        (before,) = _on_that_day(env, number)
+        at_portal = env.gosuslugi.put("visit", before | {"Начало приёма": f"{second:%d.%m.%Y %H:%M}"})
+        await env.engine.poll_once()  # not yet delivered to EMIAS
+        env.emias.put("visit", booked | {"startTime": second.isoformat(), "movedFrom": "1"}, "2")
+        env.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
+        await env.settles()
+        assert (await env.states("visit"))["ambiguous"] == 2
 
         if how == "both called off":
             (moved,) = (
-                ref for ref in here.gosuslugi.refs("visit") if here.gosuslugi.doc("visit", ref) == before
+                ref for ref in env.gosuslugi.refs("visit") if env.gosuslugi.doc("visit", ref) == before
             )
-            here.gosuslugi.edit("visit", moved, **{"Статус записи": "Отменена"})
+            env.gosuslugi.edit("visit", moved, **{"Статус записи": "Отменена"})
         if how.endswith("called off"):
-            here.gosuslugi.edit("visit", at_portal, **{"Статус записи": "Отменена"})
+            env.gosuslugi.edit("visit", at_portal, **{"Статус записи": "Отменена"})
         elif how == "deleted":
-            here.gosuslugi.remove("visit", at_portal)
+            env.gosuslugi.remove("visit", at_portal)
         else:
-            here.emias.edit("visit", "2", startTime=first.isoformat())
-        await here.settles()
-        assert "ambiguous" not in await here.states("visit")
-        shown = sorted(
-            (one["Начало приёма"][-5:], one["Статус записи"]) for one in _on_that_day(here, number)
+            env.emias.edit("visit", "2", startTime=first.isoformat())
+        await env.settles()
+        assert "ambiguous" not in await env.states("visit")
+        portal_visits = sorted(
+            (visit["Начало приёма"][-5:], visit["Статус записи"]) for visit in _on_that_day(env, number)
         )
         assert (
-            shown
+            portal_visits
             == {
                 "called off": [("11:00", "Записан"), ("11:00", "Отменена")],
                 "both called off": [("11:00", "Отменена"), ("11:00", "Отменена")],
@@ -150,10 +155,10 @@ async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Pat
 async def _patient(here: Town) -> tuple[str, dict[str, Any]]:
     """Return a linked patient's policy number and an EMIAS visit for them without a start time."""
     world = here.inhabit(20, 5, datetime.now(MOSCOW).date())
-    number = next(one.policy_number for one in world.citizens if one.trusted)
+    number = next(citizen.policy_number for citizen in world.citizens if citizen.trusted)
     await here.links(number)
     known = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
-    like = next(one for one in known if one["status"] == "BOOKED")
+    like = next(visit for visit in known if visit["status"] == "BOOKED")
     return number, {name: like[name] for name in ("lpuOid", "doctor", "source", "status")} | {
         "policyNumber": number
     }
@@ -162,20 +167,22 @@ async def _patient(here: Town) -> tuple[str, dict[str, Any]]:
 def _on_that_day(here: Town, number: str) -> list[dict[str, Any]]:
     portal = [here.gosuslugi.doc("visit", ref) for ref in here.gosuslugi.refs("visit")]
     return [
-        one for one in portal if one.get("Номер полиса") == number and "14.01.2030" in one["Начало приёма"]
+        visit
+        for visit in portal
+        if visit.get("Номер полиса") == number and "14.01.2030" in visit["Начало приёма"]
     ]
 
 
 async def test_move_received_out_of_order_loses_nothing(tmp_path: Path) -> None:
     """Ingest the old, already canceled record first, when neither record is known."""
-    async with town(tmp_path) as here:
-        world = here.inhabit(20, 5, datetime.now(MOSCOW).date())
-        number = next(one.policy_number for one in world.citizens if one.trusted)
-        await here.settles()
-        await here.links(number)
-        await here.settles()
-        known = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
-        like = next(one for one in known if one["status"] == "BOOKED")
+    async with town(tmp_path) as env:
+        world = env.inhabit(20, 5, datetime.now(MOSCOW).date())
+        number = next(citizen.policy_number for citizen in world.citizens if citizen.trusted)
+        await env.settles()
+        await env.links(number)
+        await env.settles()
+        known = [env.emias.doc("visit", ref) for ref in env.emias.refs("visit")]
+        like = next(visit for visit in known if visit["status"] == "BOOKED")
         hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW).isoformat() for hour in (10, 11)]
         named = (
             "lpuOid",
@@ -185,46 +192,46 @@ async def test_move_received_out_of_order_loses_nothing(tmp_path: Path) -> None:
         )  # omit the schedule to avoid clashes with other visits
         booked = {name: like[name] for name in named} | {"policyNumber": number}
         old = booked | {"startTime": hours[0], "status": "CANCELLED", "movedTo": "moved-2"}
-        here.emias.put("visit", booked | {"startTime": hours[1], "movedFrom": "moved-1"}, "moved-2")
-        here.emias.put("visit", old, "moved-1")
-        first = await here.emias.read("visit", "moved-1")
+        env.emias.put("visit", booked | {"startTime": hours[1], "movedFrom": "moved-1"}, "moved-2")
+        env.emias.put("visit", old, "moved-1")
+        first = await env.emias.read("visit", "moved-1")
         assert first is not None
-        seen = [here.context.map_observation(first)]
-        await here.database.write(lambda tx: ingest_mapped(tx, here.context, seen, act="webhook"))
-        await here.settles()
-        shown = _on_that_day(here, number)
-        assert [(one["Начало приёма"], one["Статус записи"]) for one in shown] == [
+        observations = [env.context.map_observation(first)]
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, observations, act="webhook"))
+        await env.settles()
+        portal_visits = _on_that_day(env, number)
+        assert [(record["Начало приёма"], record["Статус записи"]) for record in portal_visits] == [
             ("14.01.2030 11:00", "Записан")
         ]
 
 
 async def test_chain_of_moves_received_out_of_order_is_one_pair(tmp_path: Path) -> None:
     """Use an unlinked patient, so that no portal record ties the chain together."""
-    async with town(tmp_path) as here:
-        here.inhabit(20, 5, datetime.now(MOSCOW).date())
-        known = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
-        like = next(one for one in known if one["status"] == "BOOKED")
+    async with town(tmp_path) as env:
+        env.inhabit(20, 5, datetime.now(MOSCOW).date())
+        known = [env.emias.doc("visit", ref) for ref in env.emias.refs("visit")]
+        like = next(visit for visit in known if visit["status"] == "BOOKED")
         booked = {name: like[name] for name in ("lpuOid", "doctor", "source", "policyNumber", "status")}
         hours = [
             datetime.combine(date(2030, 1, 14), time(hour), MOSCOW).isoformat() for hour in (10, 11, 12, 13)
         ]
-        here.emias.put("visit", booked | {"startTime": hours[0]}, "1")
-        await here.settles()
-        before = sum((await here.states("visit")).values())
-        here.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
-        for place in (2, 3):
-            moved = {"movedFrom": f"{place - 1}", "movedTo": f"{place + 1}", "status": "CANCELLED"}
-            here.emias.put("visit", booked | moved | {"startTime": hours[place - 1]}, f"{place}")
-        here.emias.put("visit", booked | {"startTime": hours[3], "movedFrom": "3"}, "4")
+        env.emias.put("visit", booked | {"startTime": hours[0]}, "1")
+        await env.settles()
+        before = sum((await env.states("visit")).values())
+        env.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
+        for index in (2, 3):
+            moved = {"movedFrom": f"{index - 1}", "movedTo": f"{index + 1}", "status": "CANCELLED"}
+            env.emias.put("visit", booked | moved | {"startTime": hours[index - 1]}, f"{index}")
+        env.emias.put("visit", booked | {"startTime": hours[3], "movedFrom": "3"}, "4")
         for ref in "1423":
-            record = await here.emias.read("visit", ref)
+            record = await env.emias.read("visit", ref)
             assert record is not None
-            seen = [here.context.map_observation(record)]
-            await here.database.write(
-                lambda tx, seen=seen: ingest_mapped(tx, here.context, seen, act="webhook")
+            seen = [env.context.map_observation(record)]
+            await env.database.write(
+                lambda tx, seen=seen: ingest_mapped(tx, env.context, seen, act="webhook")
             )
-        await here.settles()
-        assert sum((await here.states("visit")).values()) == before
+        await env.settles()
+        assert sum((await env.states("visit")).values()) == before
 
 
 @pytest.mark.parametrize("first", list(Side))
@@ -233,16 +240,16 @@ async def test_visit_moved_before_first_sync_is_not_duplicated(
     tmp_path: Path, first: Side, backwards: bool
 ) -> None:
     """Start with a visit that EMIAS has moved while the portal still has the old time."""
-    async with town(tmp_path) as here:
-        number, booked = await _patient(here)
+    async with town(tmp_path) as env:
+        number, booked = await _patient(env)
         for kind in ("organization", "schedule", "policy"):
-            await here.engine.poll_once([kind])
+            await env.engine.poll_once([kind])
         hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11)]
         ended = {"startTime": hours[0].isoformat(), "status": "CANCELLED", "movedTo": "moved-2"}
-        began = {"startTime": hours[1].isoformat(), "movedFrom": "moved-1"}
-        halves = [("moved-2", booked | began), ("moved-1", booked | ended)]
+        successor = {"startTime": hours[1].isoformat(), "movedFrom": "moved-1"}
+        halves = [("moved-2", booked | successor), ("moved-1", booked | ended)]
         for ref, body in reversed(halves) if backwards else halves:
-            here.emias.put("visit", body, ref)
+            env.emias.put("visit", body, ref)
         snils = booked["doctor"]["snils"]
         at_portal = {
             "Номер полиса": number,
@@ -252,16 +259,20 @@ async def test_visit_moved_before_first_sync_is_not_duplicated(
             "Статус записи": "Записан",
             "Кем записан": "Регистратура",
         }
-        here.gosuslugi.put("visit", at_portal, "shown")
-        await here.engine.pollers[first].poll_once("visit")
-        await here.settles()
-        portal = {ref: here.gosuslugi.doc("visit", ref) for ref in here.gosuslugi.refs("visit")}
+        env.gosuslugi.put("visit", at_portal, "shown")
+        await env.engine.pollers[first].poll_once("visit")
+        await env.settles()
+        portal = {ref: env.gosuslugi.doc("visit", ref) for ref in env.gosuslugi.refs("visit")}
         times = {
-            ref: one["Начало приёма"]
-            for ref, one in portal.items()
-            if "14.01.2030" in str(one["Начало приёма"])
+            ref: visit["Начало приёма"]
+            for ref, visit in portal.items()
+            if "14.01.2030" in str(visit["Начало приёма"])
         }
         assert times == {"shown": "14.01.2030 11:00"}
-        visits = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
-        live = [one for one in visits if "2030-01-14" in str(one["startTime"]) and one["status"] == "BOOKED"]
+        visits = [env.emias.doc("visit", ref) for ref in env.emias.refs("visit")]
+        live = [
+            visit
+            for visit in visits
+            if "2030-01-14" in str(visit["startTime"]) and visit["status"] == "BOOKED"
+        ]
         assert len(live) == 1

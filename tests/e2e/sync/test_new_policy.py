@@ -67,14 +67,14 @@ class Clinic:
 @asynccontextmanager
 async def clinic(folder: Path) -> AsyncIterator[Clinic]:
     """Set up Anna, linked by her old policy, with one lab result."""
-    async with office(folder) as here:
-        made = Clinic(here)
-        made.old = made.policy(OLD)  # type: ignore[attr-defined]
-        made.analysis("old", OLD)
-        await here.town.settles()
-        assert (await made.link(OLD))["refused"] == []
-        assert await made.carried() == {"old"}
-        yield made
+    async with office(folder) as env:
+        scenario = Clinic(env)
+        scenario.old = scenario.policy(OLD)  # type: ignore[attr-defined]
+        scenario.analysis("old", OLD)
+        await env.town.settles()
+        assert (await scenario.link(OLD))["refused"] == []
+        assert await scenario.carried() == {"old"}
+        yield scenario
 
 
 @pytest.mark.parametrize("fate", ["active", "closed", "deleted", "deleted first"])
@@ -135,8 +135,8 @@ async def test_uncertain_match_requires_operator_decision(
         async with anna.here.browser("operator") as client:
             page = (await client.ask("GET", f"/pairs/{row['pair']}"))[1].decode()
             assert f"/pairs/{row['pair']}/follow" in page
-            status, told = await client.ask("POST", f"/api/v1/pairs/{row['pair']}/follow", {"same": same})
-            assert (status, told) == (200, {"pair": row["pair"], "followed": same})
+            status, response = await client.ask("POST", f"/api/v1/pairs/{row['pair']}/follow", {"same": same})
+            assert (status, response) == (200, {"pair": row["pair"], "followed": same})
         assert await anna.carried() == ({"old", "new"} if same else {"old"})
         assert await anna.asked() == []
 
@@ -175,13 +175,13 @@ async def test_revoking_link_clears_uncertain_match(tmp_path: Path) -> None:
 
 
 async def test_link_covers_policies_that_predate_it(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        anna = Clinic(here)
+    async with office(tmp_path) as env:
+        anna = Clinic(env)
         anna.policy(OLD, status="closed")
         anna.policy(NEW)
         anna.analysis("old", OLD)
         anna.analysis("new", NEW)
-        await here.town.settles()
+        await env.town.settles()
         assert (await anna.link(OLD))["refused"] == []
         assert await anna.carried() == {"old", "new"}
 

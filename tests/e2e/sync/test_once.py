@@ -60,31 +60,40 @@ async def levelled(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Le
 
 
 async def test_initial_differences_match_seeded_data(levelled: Levelled) -> None:
-    there, here = levelled.planted["gosuslugi"], levelled.planted["emias"]
+    seeded_gosuslugi, seeded_emias = levelled.planted["gosuslugi"], levelled.planted["emias"]
     for collection, apart in levelled.before.items():
         alone = len(apart.only["gosuslugi"]) + len(apart.rejected)
-        assert alone == there[collection]["one_sided"] + len(there[collection]["foreign"]), collection
-        assert len(apart.only["emias"]) == here[collection]["one_sided"] + here[collection]["unlinked"], (
-            collection
-        )
-        conflicts = {pair for pair in apart.differing if pair[0] in there[collection]["conflict"]}
-        assert len(apart.differing) - len(conflicts) == there[collection]["differing"], collection
-        assert {pair[1] for pair in conflicts} == set(here[collection]["conflict"]), collection
+        assert alone == seeded_gosuslugi[collection]["one_sided"] + len(
+            seeded_gosuslugi[collection]["foreign"]
+        ), collection
+        assert (
+            len(apart.only["emias"])
+            == seeded_emias[collection]["one_sided"] + seeded_emias[collection]["unlinked"]
+        ), collection
+        conflicts = {pair for pair in apart.differing if pair[0] in seeded_gosuslugi[collection]["conflict"]}
+        assert len(apart.differing) - len(conflicts) == seeded_gosuslugi[collection]["differing"], collection
+        assert {pair[1] for pair in conflicts} == set(seeded_emias[collection]["conflict"]), collection
 
 
 async def test_only_seeded_problems_remain_after_migration(levelled: Levelled) -> None:
     assert levelled.migrate.code == 0, str(levelled.migrate)
     for collection, apart in levelled.after.items():
-        there, here = levelled.planted["gosuslugi"][collection], levelled.planted["emias"][collection]
-        assert apart.unreadable == {"gosuslugi": set(there["invalid"]), "emias": set(here["invalid"])}
-        assert apart.only["gosuslugi"] == set(there["foreign"]), collection
-        assert apart.rejected == set(there["rejected"]), collection
-        assert {pair[0] for pair in apart.differing} == set(there["conflict"]), collection
-        assert {pair[1] for pair in apart.differing} == set(here["conflict"]), collection
+        seeded_gosuslugi, seeded_emias = (
+            levelled.planted["gosuslugi"][collection],
+            levelled.planted["emias"][collection],
+        )
+        assert apart.unreadable == {
+            "gosuslugi": set(seeded_gosuslugi["invalid"]),
+            "emias": set(seeded_emias["invalid"]),
+        }
+        assert apart.only["gosuslugi"] == set(seeded_gosuslugi["foreign"]), collection
+        assert apart.rejected == set(seeded_gosuslugi["rejected"]), collection
+        assert {pair[0] for pair in apart.differing} == set(seeded_gosuslugi["conflict"]), collection
+        assert {pair[1] for pair in apart.differing} == set(seeded_emias["conflict"]), collection
 
 
 async def test_only_unlinked_records_remain_exclusive_to_emias(levelled: Levelled) -> None:
-    linked = {one["policy_number"] for one in levelled.linked}
+    linked = {citizen["policy_number"] for citizen in levelled.linked}
     for collection, apart in levelled.after.items():
         records = await levelled.systems.export("emias", collection)
         assert len(apart.only["emias"]) == levelled.planted["emias"][collection]["unlinked"]
@@ -92,7 +101,7 @@ async def test_only_unlinked_records_remain_exclusive_to_emias(levelled: Levelle
 
 
 async def test_personal_records_of_unlinked_patients_do_not_reach_gosuslugi(levelled: Levelled) -> None:
-    linked = {one["policy_number"] for one in levelled.linked}
+    linked = {citizen["policy_number"] for citizen in levelled.linked}
     effects = await levelled.systems.effects("gosuslugi", client="medmost")
     for collection, name in PERSONAL.items():
         records = await levelled.systems.export("gosuslugi", collection)
@@ -114,16 +123,16 @@ async def test_one_accepted_write_per_seeded_difference(levelled: Levelled) -> N
 
 async def test_status_lists_seeded_problems(levelled: Levelled) -> None:
     assert levelled.status.code == 0, str(levelled.status)
-    told = levelled.status.json()
+    status = levelled.status.json()
     for kind, collection in zip(KINDS, COLLECTIONS, strict=True):
-        numbers = told["kinds"][kind]
+        numbers = status["kinds"][kind]
         for state in ("conflict", "invalid", "foreign"):
             named = numbers["named"].get(state, [])
             for system in SYSTEMS:
-                refs = {one[system] for one in named if one[system] is not None}
+                refs = {entry[system] for entry in named if entry[system] is not None}
                 assert refs == set(levelled.planted[system][collection][state]), (kind, state, system)
         assert numbers["behind"] == numbers["refused"] == numbers["ambiguous"] == numbers["quarantined"] == 0
-    assert not any(told["deliveries"].values())
+    assert not any(status["deliveries"].values())
     assert levelled.audit.code == 0, str(levelled.audit)
 
 
@@ -137,19 +146,19 @@ async def test_audit_reads_known_orders_from_list(levelled: Levelled) -> None:
 
 async def test_audit_reports_record_changed_since_sync(levelled: Levelled) -> None:
     systems = levelled.systems
-    linked = {one["policy_number"] for one in levelled.linked}
+    linked = {citizen["policy_number"] for citizen in levelled.linked}
     results = await systems.export("emias", "results")
     alone = levelled.after["results"].only["emias"] | levelled.after["results"].unreadable["emias"]
     ref = next(ref for ref, body in results.items() if body["policyNumber"] in linked and ref not in alone)
     await systems.change("emias", "results", ref, title="Общий анализ мочи по Нечипоренко")
-    ran = await command(systems, "audit", "--json")
-    assert ran.code == 1, str(ran)
-    findings = ran.json()["findings"]
-    assert [(one["kind"], one["refs"]["emias"], one["fields"]) for one in findings] == [
+    result = await command(systems, "audit", "--json")
+    assert result.code == 1, str(result)
+    findings = result.json()["findings"]
+    assert [(finding["kind"], finding["refs"]["emias"], finding["fields"]) for finding in findings] == [
         ("result", ref, ["title"])
     ]
     assert results[ref]["documentId"] not in findings[0]["key"]
-    assert results[ref]["policyNumber"] not in ran.out
+    assert results[ref]["policyNumber"] not in result.out
 
 
 @pytest.mark.parametrize("seed", [11])
@@ -164,7 +173,7 @@ async def test_demo_once_exits_zero(tmp_path: Path, seed: int) -> None:
         stderr=asyncio.subprocess.STDOUT,
     )  # fmt: skip
     out, _ = await asyncio.wait_for(process.communicate(), 120)
-    told = out.decode()
-    assert process.returncode == 0, told
-    share = int(told.partition("подключено ")[2].partition(" %")[0])
-    assert share >= 60, told
+    output = out.decode()
+    assert process.returncode == 0, output
+    share = int(output.partition("подключено ")[2].partition(" %")[0])
+    assert share >= 60, output

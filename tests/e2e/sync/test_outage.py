@@ -39,7 +39,7 @@ async def personal_values(systems: Systems) -> set[str]:
     """Return the identifying values of all patients."""
     named = ("Номер полиса", "СНИЛС", "Фамилия", "Телефон", "Электронная почта")
     policies = (await systems.export("gosuslugi", "policies")).values()
-    return {str(one[name]) for one in policies for name in named if one.get(name)}
+    return {str(record[name]) for record in policies for name in named if record.get(name)}
 
 
 @dataclass
@@ -61,24 +61,27 @@ class Outage:
 
 async def go_through(folder: Path, away: str) -> Outage:
     """Kill one system during user activity and restart it with its stored data."""
-    there, letters = OTHER[away], Letters()
+    other_system, letters = OTHER[away], Letters()
     with mail_server(letters) as port:
         async with stand(folder, people=60, seed=17, apart=True) as systems:
             add_contact(systems, mailbox(port))
-            linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
+            linked = {str(citizen["policy_number"]) for citizen in await link_everyone(systems)}
             async with medmost(systems, **SETTINGS) as running:
                 await comes_level(systems, running, linked)
-                for system in (away, there):
+                for system in (away, other_system):
                     await systems.life(system, 5)
                 await asyncio.sleep(2)  # activity in both systems before the outage
-                seen = await systems.last_effect(there)
+                last_before = await systems.last_effect(other_system)
                 await systems.processes[away].kill()
                 await asyncio.sleep(AWAY_SECONDS)  # duration of the outage
-                told = (await running.status())["systems"]
-                assert (told[away]["reachable"], told[there]["reachable"]) == (False, True)
-                acts = len(await systems.effects(there, seen, "person"))
+                system_status = (await running.status())["systems"]
+                assert (system_status[away]["reachable"], system_status[other_system]["reachable"]) == (
+                    False,
+                    True,
+                )
+                acts = len(await systems.effects(other_system, last_before, "person"))
                 await systems.start(away)
-                await systems.life(there, 0)
+                await systems.life(other_system, 0)
                 seconds = await comes_level(systems, running, linked)
 
                 async def both_told() -> bool:
@@ -104,16 +107,16 @@ async def test_systems_converge_after_outage_with_one_notification(
     outages = await asyncio.gather(*(go_through(tmp_path / away, away) for away in OTHER))
     with capsys.disabled():
         print("", *outages, sep="\n")  # noqa: T201  # measured
-    for one in outages:
-        assert one.acts > AWAY_SECONDS
-        title = f"medmost: {TITLES[one.away]}"
-        subjects = [str(letter["Subject"]) for letter in one.letters]
+    for outage in outages:
+        assert outage.acts > AWAY_SECONDS
+        title = f"medmost: {TITLES[outage.away]}"
+        subjects = [str(email["Subject"]) for email in outage.letters]
         assert subjects == [f"{title}: нет связи", f"{title}: связь восстановлена"]
-        for letter in one.letters:
-            body = letter.get_body(("plain",))
+        for email in outage.letters:
+            body = email.get_body(("plain",))
             assert body is not None
-            words = set(re.findall(r"[\w@+().-]+", f"{letter['Subject']} {body.get_content()}"))
-            assert not words & one.values
+            words = set(re.findall(r"[\w@+().-]+", f"{email['Subject']} {body.get_content()}"))
+            assert not words & outage.values
 
 
 async def both_go_through(folder: Path) -> tuple[float, list[str], list[str]]:
@@ -125,7 +128,7 @@ async def both_go_through(folder: Path) -> tuple[float, list[str], list[str]]:
     with mail_server(letters) as port:
         async with stand(folder, people=60, seed=18, apart=True) as systems:
             add_contact(systems, mailbox(port))
-            linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
+            linked = {str(citizen["policy_number"]) for citizen in await link_everyone(systems)}
             async with medmost(systems) as running:
                 await comes_level(systems, running, linked)
                 for system in OTHER:
@@ -134,8 +137,8 @@ async def both_go_through(folder: Path) -> tuple[float, list[str], list[str]]:
                 for system in OTHER:
                     await systems.processes[system].kill()
                 await asyncio.sleep(600.0)  # duration of the outage
-                told = (await running.status())["systems"]
-                assert [told[system]["reachable"] for system in OTHER] == [False, False]
+                system_status = (await running.status())["systems"]
+                assert [system_status[system]["reachable"] for system in OTHER] == [False, False]
                 for system in OTHER:
                     await systems.start(system)
                 seconds = await comes_level(systems, running, linked)
@@ -146,7 +149,7 @@ async def both_go_through(folder: Path) -> tuple[float, list[str], list[str]]:
                 await until(all_told, "a notice and an all-clear of each", 120)
                 await asyncio.sleep(QUIET_SECONDS)  # check that no fifth email arrives
                 assert await running.process.stop() == 0
-            return seconds, await doubled(systems), [str(letter["Subject"]) for letter in letters.taken]
+            return seconds, await doubled(systems), [str(email["Subject"]) for email in letters.taken]
 
 
 @pytest.mark.skipif(not FULL, reason="ten minutes by the clock: MEDMOST_FULL=1")

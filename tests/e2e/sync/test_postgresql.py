@@ -16,20 +16,22 @@ WITHIN = 180.0
 
 
 async def only_planted_stays_apart(systems: Systems) -> None:
-    there, here = [await systems.planted(system) for system in SYSTEMS]
+    seeded_gosuslugi, seeded_emias = [await systems.planted(system) for system in SYSTEMS]
     for collection, apart in (await compare_all(systems)).items():
-        assert apart.only["gosuslugi"] == set(there[collection]["foreign"]), collection
-        assert len(apart.only["emias"]) == here[collection]["unlinked"], collection
-        assert {pair[0] for pair in apart.differing} == set(there[collection]["conflict"]), collection
-        assert apart.rejected == set(there[collection]["rejected"]), collection
+        assert apart.only["gosuslugi"] == set(seeded_gosuslugi[collection]["foreign"]), collection
+        assert len(apart.only["emias"]) == seeded_emias[collection]["unlinked"], collection
+        assert {pair[0] for pair in apart.differing} == set(seeded_gosuslugi[collection]["conflict"]), (
+            collection
+        )
+        assert apart.rejected == set(seeded_gosuslugi[collection]["rejected"]), collection
 
 
 async def one_write_per_difference(systems: Systems) -> None:
     for system in SYSTEMS:
         planted, effects = await systems.planted(system), await systems.effects(system)
         writes = Counter(effect["collection"] for effect in effects)
-        assert {one: writes[one] for one in COLLECTIONS} == {
-            one: planted[one]["writes"] for one in COLLECTIONS
+        assert {collection_name: writes[collection_name] for collection_name in COLLECTIONS} == {
+            collection_name: planted[collection_name]["writes"] for collection_name in COLLECTIONS
         }
 
 
@@ -42,8 +44,8 @@ async def test_systems_synchronize_on_postgresql(tmp_path: Path, fresh_postgresq
         await only_planted_stays_apart(systems)
         await one_write_per_difference(systems)
         for words in (("audit", "--json"), ("status", "--json"), ("journal", "verify")):
-            ran = await command(systems, *words, within=WITHIN)
-            assert ran.code == 0, str(ran)
+            result = await command(systems, *words, within=WITHIN)
+            assert result.code == 0, str(result)
         planned = await command(systems, "migrate", "--dry-run", "--json", within=WITHIN)
         assert (planned.code, planned.json()["planned"]) == (0, 0), (
             "nothing is planned for systems that are in sync"
@@ -55,7 +57,7 @@ async def test_systems_synchronize_on_postgresql(tmp_path: Path, fresh_postgresq
 
 async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     async with stand(tmp_path, people=25, seed=32) as systems:
-        linked = {one["policy_number"] for one in await link_everyone(systems)}
+        linked = {citizen["policy_number"] for citizen in await link_everyone(systems)}
         migrated = await command(systems, "migrate", "--json", within=WITHIN)
         assert migrated.code == 0, str(migrated)
         before = {system: await systems.last_effect(system) for system in SYSTEMS}
@@ -64,8 +66,8 @@ async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgres
         assert moved.code == 0, str(moved)
         systems.environ["MEDMOST_STATE__URL"] = url
         for words in (("migrate", "--json"), ("audit", "--json"), ("journal", "verify")):
-            ran = await command(systems, *words, within=WITHIN)
-            assert ran.code == 0, str(ran)
+            result = await command(systems, *words, within=WITHIN)
+            assert result.code == 0, str(result)
         assert {system: await systems.effects(system, before[system]) for system in SYSTEMS} == {
             system: [] for system in SYSTEMS
         }
@@ -78,8 +80,8 @@ async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgres
             and ref not in apart.only["emias"] | apart.unreadable["emias"]
         )
         await systems.change("emias", "results", ref, title="Общий анализ крови, повторный")
-        ran = await command(systems, "sync", within=WITHIN)
-        assert ran.code == 0, str(ran)
+        result = await command(systems, "sync", within=WITHIN)
+        assert result.code == 0, str(result)
         written = await systems.effects("gosuslugi", before["gosuslugi"])
-        assert [(one["collection"], one["method"]) for one in written] == [("results", "PUT")]
+        assert [(effect["collection"], effect["method"]) for effect in written] == [("results", "PUT")]
         await only_planted_stays_apart(systems)

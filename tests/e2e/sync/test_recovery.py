@@ -62,9 +62,13 @@ async def level_policy(systems: Systems, skip: int = 0) -> tuple[str, str]:
     """Return the Gosuslugi and EMIAS IDs of a policy that is in sync."""
     named = (await ran_status(systems))["kinds"]["policy"]["named"]
     waits = {ref for rows in named.values() for row in rows for ref in row.values()}
-    here = {row["Номер полиса"]: ref for ref, row in (await systems.export("gosuslugi", "policies")).items()}
-    there = {row["policyNumber"]: ref for ref, row in (await systems.export("emias", "policies")).items()}
-    both = [(here[n], there[n]) for n in sorted(set(here) & set(there))]
+    gosuslugi_refs = {
+        row["Номер полиса"]: ref for ref, row in (await systems.export("gosuslugi", "policies")).items()
+    }
+    emias_refs = {
+        row["policyNumber"]: ref for ref, row in (await systems.export("emias", "policies")).items()
+    }
+    both = [(gosuslugi_refs[n], emias_refs[n]) for n in sorted(set(gosuslugi_refs) & set(emias_refs))]
     return [pair for pair in both if not set(pair) & waits][skip]
 
 
@@ -85,22 +89,22 @@ async def test_restored_backup_sends_nothing_twice(systems: Systems, tmp_path: P
     backup = tmp_path / "state.backup"
     await ran(systems, "backup", str(backup))
     link = (await ran(systems, "link", "list", "--json")).json()[0]
-    here, there = await level_policy(systems)
-    await systems.change("gosuslugi", "policies", here, Телефон="+7(916)1112233")
-    born = await newborn(systems, here)
+    gosuslugi_ref, emias_ref = await level_policy(systems)
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)1112233")
+    born = await newborn(systems, gosuslugi_ref)
     await ran(systems, "sync")
     await ran(systems, "link", "revoke", str(link["id"]))
     written = await our_writes(systems)
 
-    told = await ran(systems, "restore", str(backup))
-    assert "отзывов согласия: 1" in told.out
+    result = await ran(systems, "restore", str(backup))
+    assert "отзывов согласия: 1" in result.out
     states = {row["id"]: row["state"] for row in (await ran(systems, "link", "list", "--json")).json()}
     assert states[link["id"]] == "revoked"
     await ran(systems, "sync")
     assert await our_writes(systems) == written
-    shown = await systems.record("emias", "policies", there)
-    assert shown is not None
-    assert shown["phone"] == "+79161112233"
+    emias_policy = await systems.record("emias", "policies", emias_ref)
+    assert emias_policy is not None
+    assert emias_policy["phone"] == "+79161112233"
     assert [row["policyNumber"] for row in (await systems.export("emias", "policies")).values()].count(
         born
     ) == 1
@@ -144,12 +148,12 @@ async def test_lost_database_is_rebuilt(systems: Systems) -> None:
 
 async def test_wrong_key_is_rejected_without_damage(systems: Systems) -> None:
     key = systems.folder / "medmost.key"
-    kept = key.read_text()
+    original = key.read_text()
     key.write_text("A" * 43 + "=\n")
     try:
         assert "MM-KEY-OTHER" in (await ran(systems, "status", code=2)).err
     finally:
-        key.write_text(kept)
+        key.write_text(original)
     await ran(systems, "journal", "verify")
 
 
@@ -171,8 +175,8 @@ async def test_full_disk_is_reported(systems: Systems, tmp_path: Path) -> None:
         stderr=asyncio.subprocess.PIPE,
         env={**os.environ, "MEDMOST_CONFIG": str(systems.folder), "MEDMOST_STATE__URL": state},
     )
-    _, said = await asyncio.wait_for(process.communicate(), 60)
-    assert "MM-STATE-WRITE" in said.decode(), said.decode()[-2000:]
+    _, stderr = await asyncio.wait_for(process.communicate(), 60)
+    assert "MM-STATE-WRITE" in stderr.decode(), stderr.decode()[-2000:]
     assert process.returncode == 1
     await ran(systems, "journal", "verify", MEDMOST_STATE__URL=state)
 
@@ -184,62 +188,62 @@ async def test_invalid_setting_is_reported_with_line_number(tmp_path: Path) -> N
     settings = folder / "medmost.toml"
     settings.write_text(settings.read_text().replace("min = 300", "mni = 300"))
     line = 1 + settings.read_text().splitlines().index("mni = 300")
-    said = (await ran(folder, "config", "show", code=2)).err
-    assert f"medmost.toml:{line}" in said
-    assert "«min»" in said
+    stderr = (await ran(folder, "config", "show", code=2)).err
+    assert f"medmost.toml:{line}" in stderr
+    assert "«min»" in stderr
     (folder / "medmost.key").unlink()
     assert (await ran(folder, "config", "show", code=2)).err.count("state.key") == 1
 
 
 async def test_rejected_secret_is_reported_until_replaced(systems: Systems) -> None:
     secret = systems.folder / "secrets" / "emias.client-secret"
-    kept = secret.read_text()
+    original = secret.read_text()
     secret.write_text("former-secret\n")
     await systems.call("emias", "PUT", "/stand/faults", {"rules": [{"effect": "token-expired", "count": 1}]})
     try:
         assert "MM-SYS-CREDENTIALS" in (await ran(systems, "check", code=1)).out
     finally:
-        secret.write_text(kept)
+        secret.write_text(original)
         await systems.faults("emias")
     assert "MM-SYS-CREDENTIALS" not in (await ran(systems, "check")).out
 
 
 # Records that need an operator.
 async def test_conflict_is_resolved_by_commands(systems: Systems) -> None:
-    here, there = await level_policy(systems, skip=1)
-    await systems.change("gosuslugi", "policies", here, Фамилия="Алексеева")
-    await systems.change("emias", "policies", there, lastName="Андреева")
+    gosuslugi_ref, emias_ref = await level_policy(systems, skip=1)
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, Фамилия="Алексеева")
+    await systems.change("emias", "policies", emias_ref, lastName="Андреева")
     await ran(systems, "sync")
-    shown = (await ran(systems, "conflicts", "list", "--values", "--json")).json()
-    mine = next(one for one in shown if one["gosuslugi"] == "Алексеева")
-    await systems.change("emias", "policies", there, lastName="Антонова")
+    conflict_rows = (await ran(systems, "conflicts", "list", "--values", "--json")).json()
+    mine = next(one for one in conflict_rows if one["gosuslugi"] == "Алексеева")
+    await systems.change("emias", "policies", emias_ref, lastName="Антонова")
     await ran(systems, "sync")
     late = await ran(systems, "conflicts", "resolve", str(mine["id"]), "--take", "gosuslugi", code=1)
     assert "MM-CONFLICT-STALE" in late.err
-    shown = (await ran(systems, "conflicts", "list", "--values", "--json")).json()
-    mine = next(one for one in shown if one["gosuslugi"] == "Алексеева")
+    conflict_rows = (await ran(systems, "conflicts", "list", "--values", "--json")).json()
+    mine = next(one for one in conflict_rows if one["gosuslugi"] == "Алексеева")
     await ran(systems, "conflicts", "resolve", str(mine["id"]), "--take", "gosuslugi")
-    record = await systems.record("emias", "policies", there)
+    record = await systems.record("emias", "policies", emias_ref)
     assert record is not None
     assert record["lastName"] == "Алексеева"
 
 
 async def test_rejected_record_synchronizes_after_correction(systems: Systems) -> None:
-    here, there = await level_policy(systems, skip=2)
+    gosuslugi_ref, emias_ref = await level_policy(systems, skip=2)
     await systems.faults(
         "emias", {"effect": "status", "code": 422, "method": "PUT", "collection": "policies"}
     )
-    await systems.change("gosuslugi", "policies", here, Телефон="+7(916)1112299")
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)1112299")
     await ran(systems, "sync", code=1)
-    told = await ran_status(systems, code=1)
-    assert kind_in(told, "policy", "refused") == 1
-    number = (await systems.record("emias", "policies", there) or {})["policyNumber"]
+    status = await ran_status(systems, code=1)
+    assert kind_in(status, "policy", "refused") == 1
+    number = (await systems.record("emias", "policies", emias_ref) or {})["policyNumber"]
     card = (await ran(systems, "pairs", "show", "policy", number)).json()[0]
     assert card["refused"].startswith("emias ")
     await systems.faults("emias")
-    await systems.change("gosuslugi", "policies", here, Телефон="+7(916)1112200")
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)1112200")
     await ran(systems, "sync")
-    assert (await systems.record("emias", "policies", there) or {})["phone"] == "+79161112200"
+    assert (await systems.record("emias", "policies", emias_ref) or {})["phone"] == "+79161112200"
 
 
 async def test_invalid_record_synchronizes_after_correction_at_source(systems: Systems) -> None:
@@ -252,7 +256,7 @@ async def test_invalid_record_synchronizes_after_correction_at_source(systems: S
 
 
 async def test_pair_is_released_after_duplicate_is_removed(systems: Systems) -> None:
-    trusted = {one["policy_number"] for one in await systems.people() if one["trusted"]}
+    trusted = {citizen["policy_number"] for citizen in await systems.people() if citizen["trusted"]}
     rows = await systems.export("emias", "vaccinations")
     ref, first = [(ref, row) for ref, row in rows.items() if row["policyNumber"] in trusted][-1]
     stamps = {"id", "version", "updatedAt", "originId"}
@@ -277,8 +281,8 @@ async def test_tripped_brake_is_released(systems: Systems) -> None:
     for ref in doomed:
         await systems.act("emias", "DELETE", f"vaccinations/{ref}")
     await ran(systems, "sync", code=1)
-    told = await ran_status(systems, code=1)
-    assert told["kinds"]["vaccination"]["brake"].startswith("deletes:")
+    status = await ran_status(systems, code=1)
+    assert status["kinds"]["vaccination"]["brake"].startswith("deletes:")
     gone = sum("удалено" in row for row in (await systems.export("gosuslugi", "vaccinations")).values())
     await ran(systems, "stage", "set", "vaccination", "full")
     await ran(systems, "sync")
@@ -289,17 +293,17 @@ async def test_tripped_brake_is_released(systems: Systems) -> None:
 # Failures of a running server.
 @pytest.mark.full
 async def test_outage_is_reported_and_changes_catch_up(systems: Systems) -> None:
-    here, there = await level_policy(systems, skip=3)
+    gosuslugi_ref, emias_ref = await level_policy(systems, skip=3)
     async with medmost(systems, poll=(3600, 3600), name="outage", MEDMOST_NOTICES__QUIET="1") as running:
         await systems.stop("emias")
         await until(lambda: told_of(running, "MM-NTF-OUTAGE"), "the notice of the outage", within=60)
         assert '"live":true' in (await running.get("/health/live")).replace(" ", "")
         assert "MM-SYS-DOWN" in await running.get("/health/ready")
-        await systems.change("gosuslugi", "policies", here, Телефон="+7(916)2223344")
+        await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)2223344")
         await systems.start("emias")
-        await until(lambda: phone_there(systems, there, "+79162223344"), "the change at EMIAS", within=60)
+        await until(lambda: phone_there(systems, emias_ref, "+79162223344"), "the change at EMIAS", within=60)
         await until(lambda: told_of(running, "MM-NTF-CLEAR"), "the all-clear", within=60)
-        await killed_process_goes_on(systems, running, here, there)
+        await killed_process_goes_on(systems, running, gosuslugi_ref, emias_ref)
 
 
 async def told_of(running: Running, code: str) -> bool:
@@ -333,9 +337,9 @@ async def killed_process_goes_on(systems: Systems, running: Running, here: str, 
 
 
 async def test_polling_recovers_lost_webhooks(systems: Systems) -> None:
-    here, there = await level_policy(systems, skip=4)
+    gosuslugi_ref, emias_ref = await level_policy(systems, skip=4)
     await systems.faults("gosuslugi", {"effect": "webhook-lost"})
-    await systems.change("gosuslugi", "policies", here, Телефон="+7(916)3334455")
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)3334455")
     await ran(systems, "sync")
     await systems.faults("gosuslugi")
-    assert await phone_there(systems, there, "+79163334455")
+    assert await phone_there(systems, emias_ref, "+79163334455")

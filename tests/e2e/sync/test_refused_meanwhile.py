@@ -22,32 +22,32 @@ VISIT: dict[str, Any] = {
 
 
 async def test_visit_canceled_during_write_is_not_marked_rejected(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        for system in here.systems.values():
+    async with town(tmp_path) as env:
+        for system in env.systems.values():
             system.now = TickingClock()
-        here.emias.put("policy", POLICY)
-        await here.settles()
-        await here.links(NUMBER)
-        ref = here.gosuslugi.put("visit", VISIT)
-        here.emias.refuses(
+        env.emias.put("policy", POLICY)
+        await env.settles()
+        await env.links(NUMBER)
+        ref = env.gosuslugi.put("visit", VISIT)
+        env.emias.refuses(
             "visit", "SIM_SLOT_TAKEN", "Это время уже занято", lambda doc: doc["status"] == "BOOKED"
         )
 
-        send = here.emias.write
+        send = env.emias.write
 
         async def write(asked: Any) -> Any:
             """Cancel the visit and ingest the cancellation while the request is in flight."""
-            here.emias.write = send
-            here.gosuslugi.edit("visit", ref, **{"Статус записи": "Отменена", "Причина отмены": "Заболела"})
-            await here.engine.pollers[here.gosuslugi.side].poll_once("visit")
+            env.emias.write = send
+            env.gosuslugi.edit("visit", ref, **{"Статус записи": "Отменена", "Причина отмены": "Заболела"})
+            await env.engine.pollers[env.gosuslugi.side].poll_once("visit")
             return await send(asked)
 
-        here.emias.write = write
-        here.gosuslugi.refuses(
+        env.emias.write = write
+        env.gosuslugi.refuses(
             "visit", "status_backward", when=lambda doc: doc["Статус записи"] == "Отклонена"
         )
-        await here.settles(6)
-        (there,) = [here.emias.doc("visit", one) for one in here.emias.refs("visit")]
-        assert there["status"] == "CANCELLED"
-        assert here.gosuslugi.doc("visit", ref)["Статус записи"] == "Отменена"
-        assert await here.states("visit") == {"level": 1}
+        await env.settles(6)
+        (emias_visit,) = [env.emias.doc("visit", policy_ref) for policy_ref in env.emias.refs("visit")]
+        assert emias_visit["status"] == "CANCELLED"
+        assert env.gosuslugi.doc("visit", ref)["Статус записи"] == "Отменена"
+        assert await env.states("visit") == {"level": 1}

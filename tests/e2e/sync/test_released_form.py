@@ -27,12 +27,12 @@ def released(system: MemorySystem, old: str, new: str) -> Iterator[None]:
 
     If `new` is empty, the field is not returned, and a write that omits it clears it.
     """
-    shown, write = system._shown, system.write
+    original, write = system._shown, system.write
 
     def renamed(kind: str, stored: Any) -> Observation:
-        seen = shown(kind, stored)
-        _rename(seen.doc or {}, old, new)
-        return seen
+        observation = original(kind, stored)
+        _rename(observation.doc or {}, old, new)
+        return observation
 
     async def written(asked: Write) -> Observation | Accepted:
         doc = copy.deepcopy(asked.doc)
@@ -43,7 +43,7 @@ def released(system: MemorySystem, old: str, new: str) -> Iterator[None]:
 
     system._shown, system.write = renamed, written  # type: ignore[method-assign]  # a release of the system
     yield
-    system._shown, system.write = shown, write  # type: ignore[method-assign]
+    system._shown, system.write = original, write  # type: ignore[method-assign]
 
 
 def _rename(doc: Doc, old: str, new: str) -> None:
@@ -53,10 +53,10 @@ def _rename(doc: Doc, old: str, new: str) -> None:
     """
     above, _, last = old.rpartition(".")
     inner = doc.get(above, {}) if above else doc
-    for one in inner if isinstance(inner, list) else [inner]:
-        found = one.pop(last, None)
+    for container in inner if isinstance(inner, list) else [inner]:
+        found = container.pop(last, None)
         if found is not None and new:
-            one[new.rpartition(".")[2]] = found
+            container[new.rpartition(".")[2]] = found
 
 
 CASES = [
@@ -78,22 +78,22 @@ async def test_writes_after_schema_change_clear_nothing(
     tmp_path: Path, field: str, old: str, new: str, theirs: str
 ) -> None:
     """The stored documents predate the release, but their versions are still current."""
-    async with town(tmp_path) as here:
-        refs = await begun(here, field)
-        before = [value(here.emias.doc("policy", ref), old) for ref in refs]
+    async with town(tmp_path) as env:
+        refs = await begun(env, field)
+        before = [value(env.emias.doc("policy", ref), old) for ref in refs]
         assert all(before)
-        with released(here.emias, old, new):
-            await changed_at_once(here, refs)
-            assert [here.emias.doc("policy", ref)["phone"][-2:] for ref in refs] == [
+        with released(env.emias, old, new):
+            await changed_at_once(env, refs)
+            assert [env.emias.doc("policy", ref)["phone"][-2:] for ref in refs] == [
                 f"{n:02}" for n in range(len(refs))
             ]
-            assert [one[1] for one in await held(here)] == [field]
-            await changed_at_once(here, refs[::-1])
-        assert [value(here.emias.doc("policy", ref), old) for ref in refs] == before
-        await ended(here)
-        assert [value(here.emias.doc("policy", ref), old) for ref in refs] == before
-        assert all(partner(here, ref)[theirs] for ref in refs)
-        assert await here.states("policy") == {"level": COUNT}
+            assert [finding[1] for finding in await held(env)] == [field]
+            await changed_at_once(env, refs[::-1])
+        assert [value(env.emias.doc("policy", ref), old) for ref in refs] == before
+        await ended(env)
+        assert [value(env.emias.doc("policy", ref), old) for ref in refs] == before
+        assert all(partner(env, ref)[theirs] for ref in refs)
+        assert await env.states("policy") == {"level": COUNT}
 
 
 @pytest.mark.parametrize(("field", "old", "new", "theirs"), CASES)
@@ -101,31 +101,31 @@ async def test_value_lost_by_write_is_restored(
     tmp_path: Path, field: str, old: str, new: str, theirs: str
 ) -> None:
     """Change the schema between the last read and the writes, so that it cannot be detected in advance."""
-    async with town(tmp_path) as here:
-        refs = await begun(here, field)
-        before = [value(here.emias.doc("policy", ref), old) for ref in refs]
-        await changed_at_once(here, refs[-1:])
-        with released(here.emias, old, new):
-            await changed_at_once(here, refs)
-        assert None in [value(here.emias.doc("policy", ref), old) for ref in refs] or not new
-        await ended(here)
-        await here.settles()
-        assert all(partner(here, ref)[theirs] for ref in refs)
-        assert [value(here.emias.doc("policy", ref), old) for ref in refs] == before
-        assert await here.states("policy") == {"level": COUNT}
+    async with town(tmp_path) as env:
+        refs = await begun(env, field)
+        before = [value(env.emias.doc("policy", ref), old) for ref in refs]
+        await changed_at_once(env, refs[-1:])
+        with released(env.emias, old, new):
+            await changed_at_once(env, refs)
+        assert None in [value(env.emias.doc("policy", ref), old) for ref in refs] or not new
+        await ended(env)
+        await env.settles()
+        assert all(partner(env, ref)[theirs] for ref in refs)
+        assert [value(env.emias.doc("policy", ref), old) for ref in refs] == before
+        assert await env.states("policy") == {"level": COUNT}
 
 
 async def test_value_lost_by_write_is_restored_under_new_name(tmp_path: Path) -> None:
     """Keep the new schema and update the mapping to match it."""
-    async with town(tmp_path) as here:
-        refs = await begun(here, "insurer_name")
-        before = [partner(here, ref)["Страховая организация"] for ref in refs]
-        await changed_at_once(here, refs[-1:])
-        systems = here.systems
-        with released(here.emias, "insurer.name", "insurer.title"):
-            await changed_at_once(here, refs)
-            assert [one[1] for one in await held(here)] == ["insurer_name"]
-            lost = [ref for ref in refs if not value(here.emias.doc("policy", ref), "insurer.name")]
+    async with town(tmp_path) as env:
+        refs = await begun(env, "insurer_name")
+        before = [partner(env, ref)["Страховая организация"] for ref in refs]
+        await changed_at_once(env, refs[-1:])
+        systems = env.systems
+        with released(env.emias, "insurer.name", "insurer.title"):
+            await changed_at_once(env, refs)
+            assert [finding[1] for finding in await held(env)] == ["insurer_name"]
+            lost = [ref for ref in refs if not value(env.emias.doc("policy", ref), "insurer.name")]
             assert len(lost) > 3
             overlay = tmp_path / "kinds"
             overlay.mkdir()
@@ -141,52 +141,52 @@ async def test_value_lost_by_write_is_restored_under_new_name(tmp_path: Path) ->
                 await later.settles()
                 assert await held(later) == []
                 assert await later.states("policy") == {"level": COUNT}
-        assert [partner(here, ref)["Страховая организация"] for ref in refs] == before
-        assert [value(here.emias.doc("policy", ref), "insurer.name") for ref in refs] == before
+        assert [partner(env, ref)["Страховая организация"] for ref in refs] == before
+        assert [value(env.emias.doc("policy", ref), "insurer.name") for ref in refs] == before
 
 
 async def test_concurrent_writes_share_one_schema_check(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        refs = await begun(here, "valid_to")
-        before = here.emias.calls["read"]
-        await changed_at_once(here, refs)
-        assert here.emias.calls["read"] - before <= 1
-        assert len(here.emias.written("policy")) == len(refs)
+    async with town(tmp_path) as env:
+        refs = await begun(env, "valid_to")
+        before = env.emias.calls["read"]
+        await changed_at_once(env, refs)
+        assert env.emias.calls["read"] - before <= 1
+        assert len(env.emias.written("policy")) == len(refs)
 
 
 async def test_gosuslugi_schema_change_clears_nothing(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        refs = await begun(here, "email")
-        before = [partner(here, ref)["Электронная почта"] for ref in refs]
-        with released(here.gosuslugi, "Электронная почта", "Почта"):
+    async with town(tmp_path) as env:
+        refs = await begun(env, "email")
+        before = [partner(env, ref)["Электронная почта"] for ref in refs]
+        with released(env.gosuslugi, "Электронная почта", "Почта"):
             for ref in refs:
-                here.emias.edit("policy", ref, validFrom="2016-04-01")
-            await here.settles()
-            assert [partner(here, ref)["Дата выдачи"] for ref in refs] == ["01.04.2016"] * len(refs)
-        assert [partner(here, ref)["Электронная почта"] for ref in refs] == before
-        assert [one[:2] for one in await held(here)] == [("renamed", "email")]
+                env.emias.edit("policy", ref, validFrom="2016-04-01")
+            await env.settles()
+            assert [partner(env, ref)["Дата выдачи"] for ref in refs] == ["01.04.2016"] * len(refs)
+        assert [partner(env, ref)["Электронная почта"] for ref in refs] == before
+        assert [finding[:2] for finding in await held(env)] == [("renamed", "email")]
 
 
 @pytest.mark.parametrize("new", ["Показатели.Величина", ""], ids=["renamed", "shown no more"])
 async def test_schema_change_in_list_rows_clears_nothing(tmp_path: Path, new: str) -> None:
     """Lab values are stored in a list, which a write replaces completely."""
-    async with town(tmp_path) as here:
-        (patient,) = await begun(here, "email", 1, 1)
-        number = here.emias.doc("policy", patient)["policyNumber"]
-        await here.links(number)
-        result = here.context.mappings["result"]
+    async with town(tmp_path) as env:
+        (patient,) = await begun(env, "email", 1, 1)
+        number = env.emias.doc("policy", patient)["policyNumber"]
+        await env.links(number)
+        result = env.context.mappings["result"]
         example = {rule.name: rule.example for rule in result.rule.fields if not rule.rows}
         row = {"code": "1017128", "name": "Гемоглобин", "value": "134.5", "unit": "г/л"}
-        for one in range(8):
-            fields = example | {"policy_number": number, "document_id": f"a{one}", "observations": [row]}
-            here.emias.put("result", result.write(Side.EMIAS, fields, None))
-        await here.settles()
-        assert await here.states("result") == {"level": 8}
-        with released(here.gosuslugi, "Показатели.Значение", new):
-            for ref in here.emias.refs("result"):
-                here.emias.edit("result", ref, title="Повторный анализ")
-            await here.settles()
-        docs = [here.gosuslugi.doc("result", ref) for ref in here.gosuslugi.refs("result")]
+        for index in range(8):
+            fields = example | {"policy_number": number, "document_id": f"a{index}", "observations": [row]}
+            env.emias.put("result", result.write(Side.EMIAS, fields, None))
+        await env.settles()
+        assert await env.states("result") == {"level": 8}
+        with released(env.gosuslugi, "Показатели.Значение", new):
+            for ref in env.emias.refs("result"):
+                env.emias.edit("result", ref, title="Повторный анализ")
+            await env.settles()
+        docs = [env.gosuslugi.doc("result", ref) for ref in env.gosuslugi.refs("result")]
         assert [doc["Показатели"][0].get("Значение") for doc in docs] == ["134,5"] * 8
         assert {doc["Наименование"] for doc in docs} == {"Повторный анализ"}
-        assert [one[1] for one in await held(here)] == ["observations"]
+        assert [finding[1] for finding in await held(env)] == ["observations"]

@@ -69,8 +69,8 @@ class Citizen:
         self.took: dict[str, float] = {}
 
     async def books(self, slot: str, way: str) -> str | None:
-        answer = await self._timed("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>", way)
-        number = answer.findtext(".//{*}Book_Id_Mis")
+        response = await self._timed("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>", way)
+        number = response.findtext(".//{*}Book_Id_Mis")
         self.booked[slot] = number is not None
         if number is not None:
             self.numbers[slot] = number
@@ -78,15 +78,15 @@ class Citizen:
 
     async def cancels(self, slot: str, way: str) -> None:
         fields = f"<Book_Id_Mis>{self.numbers[slot]}</Book_Id_Mis>"
-        answer = await self._timed("CancelAppointment", fields, way)
-        self.booked[slot] = answer.findtext(".//{*}Status_Code") != "SUCCESS"
+        response = await self._timed("CancelAppointment", fields, way)
+        self.booked[slot] = response.findtext(".//{*}Status_Code") != "SUCCESS"
 
     async def _timed(self, method: str, fields: str, way: str):
-        began = time.monotonic()
+        started_at = time.monotonic()
         try:
             return await self._hub.call(method, fields)
         finally:
-            self.took[f"{method}, EMIAS {way}"] = time.monotonic() - began
+            self.took[f"{method}, EMIAS {way}"] = time.monotonic() - started_at
 
 
 async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_path: Path) -> None:
@@ -113,16 +113,18 @@ async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_pat
 
                 async def untrue() -> list[str]:
                     """Return the slots whose state in EMIAS differs from what was reported to the citizen."""
-                    made = [one for ref, one in (await visits(systems)).items() if ref not in before]
-                    there = [
-                        str(int(datetime.fromisoformat(one["startTime"]).timestamp()))
-                        for one in made
-                        if one["status"] == "BOOKED"
+                    new_visits = [
+                        visit for ref, visit in (await visits(systems)).items() if ref not in before
+                    ]
+                    booked_times = [
+                        str(int(datetime.fromisoformat(observation["startTime"]).timestamp()))
+                        for observation in new_visits
+                        if observation["status"] == "BOOKED"
                     ]
                     return [
                         slot
                         for slot, booked in citizen.booked.items()
-                        if there.count(slot.rpartition(".")[2])
+                        if booked_times.count(slot.rpartition(".")[2])
                         != (booked and citizen.numbers.get(slot) not in told_back.ended)
                     ]
 

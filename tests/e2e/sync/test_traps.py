@@ -22,10 +22,14 @@ async def test_ambiguous_policies_are_reported_and_not_merged(tmp_path: Path) ->
         named = status["kinds"]["policy"]["named"]
         assert status["kinds"]["policy"]["ambiguous"] == len(planted["emias"]["ambiguous"]) > 0
         apart = (await compare_all(systems))["policies"]
-        for place, system in enumerate(SYSTEMS):
-            assert {one[system] for one in named["ambiguous"]} == set(planted[system]["ambiguous"])
-            held = {one for name in ("ambiguous", "conflict", "respelt") for one in planted[system][name]}
-            assert {pair[place] for pair in apart.differing} == held
+        for index, system in enumerate(SYSTEMS):
+            assert {entry[system] for entry in named["ambiguous"]} == set(planted[system]["ambiguous"])
+            held = {
+                policy_ref
+                for name in ("ambiguous", "conflict", "respelt")
+                for policy_ref in planted[system][name]
+            }
+            assert {pair[index] for pair in apart.differing} == held
             written = {effect["id"] for effect in await systems.effects(system, client="medmost")}
             assert not written & {*planted[system]["ambiguous"], *planted[system]["respelt"]}
         audited = (await command(systems, "audit", "--json")).json()
@@ -36,12 +40,14 @@ async def test_ambiguous_policies_are_reported_and_not_merged(tmp_path: Path) ->
 
 async def one_person_with_two_accounts_has_one_link(systems: Systems) -> None:
     """Check that a replacement account takes over the link without causing new writes."""
-    person = next(one for one in await systems.people() if "second-account" in one["planted"])
+    person = next(citizen for citizen in await systems.people() if "second-account" in citizen["planted"])
     written = await systems.last_effect("gosuslugi")
 
     async def holders() -> list[str]:
         links = await ask(systems, "link.list", values=True)
-        return [one["oid"] for one in links if (one["state"], one["policy_number"]) == ("active", number)]
+        return [
+            entry["oid"] for entry in links if (entry["state"], entry["policy_number"]) == ("active", number)
+        ]
 
     number = person["policy_number"]
     assert await holders() == [str(person["oid"])]

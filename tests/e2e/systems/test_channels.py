@@ -22,7 +22,7 @@ async def test_changed_channel_is_rejected_until_old_records_are_purged(tmp_path
         assert (await command(systems, "stage", "set", "schedule", "stopped", **NONE)).code == 0
         forgotten = (await command(systems, "channel", "forget", "schedule", "--json", **NONE)).json()
         assert forgotten["forgotten"] > 0
-        there = await systems.last_effect("gosuslugi")
+        last_before = await systems.last_effect("gosuslugi")
         await command(systems, "stage", "set", "schedule", "full", **NONE)
         await command(systems, "stage", "approve", "schedule", SUDO_USER="boris", **NONE)
         await command(systems, "sync", "--kind", "schedule", **NONE)
@@ -32,6 +32,6 @@ async def test_changed_channel_is_rejected_until_old_records_are_purged(tmp_path
             0,
             0,
         ), kinds["schedule"]
-        assert await systems.last_effect("gosuslugi") == there
+        assert await systems.last_effect("gosuslugi") == last_before
         audited = (await command(systems, "audit", "--kind", "schedule", "--json", **NONE)).json()
         assert (audited["findings"], audited["foreign"]) == ([], [])

@@ -15,15 +15,17 @@ pytestmark = pytest.mark.slow
 async def smev3(systems: Systems, **told: Any) -> dict[str, Any]:
     """Set the faults for the next events, if any are passed, and return the simulated SMEV state."""
     url = systems.urls["gosuslugi"] + "/stand/smev3"
-    async with systems.session.request("PUT" if told else "GET", url, json=told or None) as answer:
-        assert answer.status == 200, await answer.text()
-        return await answer.json()
+    async with systems.session.request("PUT" if told else "GET", url, json=told or None) as response:
+        assert response.status == 200, await response.text()
+        return await response.json()
 
 
 async def linked_order(systems: Systems) -> str:
     """Link a patient who has a pending order and return the ID of the request."""
-    people = {one["policy_number"]: one for one in await systems.people()}
-    policies = {one.get("policyNumber"): one for one in (await systems.export("emias", "policies")).values()}
+    people = {citizen["policy_number"]: citizen for citizen in await systems.people()}
+    policies = {
+        record.get("policyNumber"): record for record in (await systems.export("emias", "policies")).values()
+    }
     for id_, request in (await systems.export("emias", "requests")).items():
         number = request.get("policyNumber")
         if request.get("statusId") != 2 or number not in people or number not in policies:
@@ -50,8 +52,8 @@ async def say(systems: Systems, ref: str, status: int, title: str, at: str) -> s
 
 async def rows(systems: Systems, order: str) -> list[int]:
     """Return the status IDs in the order's history on the portal, oldest first."""
-    shown = (await systems.export("gosuslugi", "requests"))[order]
-    return [row["statusId"] for row in shown["order"]["statuses"]]
+    portal_request = (await systems.export("gosuslugi", "requests"))[order]
+    return [row["statusId"] for row in portal_request["order"]["statuses"]]
 
 
 async def test_statuses_arrive_once_despite_faults(tmp_path: Path) -> None:
@@ -63,7 +65,9 @@ async def test_statuses_arrive_once_despite_faults(tmp_path: Path) -> None:
 
         await until(read, "the requests are read", 60)
         checked = await ask(systems, "check")
-        assert "MM-CHECK-SMEV ok" in [f"{one['code']} {one['severity']}" for one in checked["findings"]]
+        assert "MM-CHECK-SMEV ok" in [
+            f"{finding['code']} {finding['severity']}" for finding in checked["findings"]
+        ]
         ref = await linked_order(systems)
         await smev3(systems, lose=True)  # the response is lost, so the event is resent
         order = await say(systems, ref, 15, "Заявление требует исправления", "2026-12-23T10:00:07+03:00")

@@ -48,9 +48,9 @@ async def read_all(session: aiohttp.ClientSession, url: str, resource: str) -> d
     """Return all resources of one type, keyed by reference."""
     found: dict[str, dict[str, Any]] = {}
     while True:
-        asked = {"_sort": "_id", "_count": "50", "_offset": str(len(found))}
-        async with session.get(f"{url}/{resource}", params=asked) as answer:
-            rows = [entry["resource"] for entry in (await answer.json(content_type=None)).get("entry", ())]
+        query = {"_sort": "_id", "_count": "50", "_offset": str(len(found))}
+        async with session.get(f"{url}/{resource}", params=query) as response:
+            rows = [entry["resource"] for entry in (await response.json(content_type=None)).get("entry", ())]
         found |= {f"{resource}/{row['id']}": row for row in rows}
         if len(rows) < 50:
             return found
@@ -65,13 +65,13 @@ async def test_clinic_data_round_trips_through_third_party_server(name: str, peo
             held = {resource: await read_all(session, url, resource) for resource in counted}
     everybody = {reference: row for rows in held.values() for reference, row in rows.items()}
     for row in everybody.values():
-        for place in objects(row):
-            target = place.get("reference", "#")
+        for node in objects(row):
+            target = node.get("reference", "#")
             if not target.startswith("#"):
                 named = {
                     name: everybody[target][name] for name in ("name",) if target.startswith("Practitioner/")
                 }
-                place |= {
+                node |= {
                     "type": target.partition("/")[0],
                     "identifier": everybody[target]["identifier"][0],
                     **named,
@@ -81,12 +81,12 @@ async def test_clinic_data_round_trips_through_third_party_server(name: str, peo
     for kind, resource in KINDS.items():
         assert len(records[shipped[kind].kind.collection]) == counted[resource] > 0
         for ref, record in records[shipped[kind].kind.collection]:
-            here = fhir[kind].read(Side.EMIAS, held[resource][f"{resource}/{ref}"])
+            reading = fhir[kind].read(Side.EMIAS, held[resource][f"{resource}/{ref}"])
             at_stand = shipped[kind].read(Side.EMIAS, record).fields
             for row in at_stand.get("observations") or ():
                 if not re.fullmatch(r"-?[\d.]+", row["value"]):
                     row["unit"] = None  # FHIR has no unit for a text value
-            assert here.fields == at_stand, (kind, ref)
+            assert reading.fields == at_stand, (kind, ref)
 
 
 async def test_third_party_server_synchronizes_with_gosuslugi(tmp_path: Path) -> None:

@@ -23,26 +23,28 @@ TYPES = "http://ffoms.ru/types"
 async def told(systems: Systems, **told: Any) -> dict[str, Any]:
     """Configure the simulated register, if settings are passed, and return its state and queries."""
     url = systems.urls["gosuslugi"] + "/stand/ferzl"
-    async with systems.session.request("PUT" if told else "GET", url, json=told or None) as answer:
-        assert answer.status == 200, await answer.text()
-        return await answer.json()
+    async with systems.session.request("PUT" if told else "GET", url, json=told or None) as response:
+        assert response.status == 200, await response.text()
+        return await response.json()
 
 
 async def valid_policies(systems: Systems) -> dict[str, str]:
     """Return the active policies that both systems have, mapped to the holder's birth date."""
     portal = (await systems.export("gosuslugi", "policies")).values()
-    known = {one.get("Номер полиса") for one in portal}
+    known = {visit.get("Номер полиса") for visit in portal}
     return {
-        one["policyNumber"]: one["birthDate"][:10]
-        for one in (await systems.export("emias", "policies")).values()
-        if one.get("status") == "ACTIVE" and one["policyNumber"] in known and len(one["policyNumber"]) == 16
+        record["policyNumber"]: record["birthDate"][:10]
+        for record in (await systems.export("emias", "policies")).values()
+        if record.get("status") == "ACTIVE"
+        and record["policyNumber"] in known
+        and len(record["policyNumber"]) == 16
     }
 
 
 async def link(systems: Systems, policies: dict[str, str]) -> None:
     """Link these policies with paper consents."""
     file = systems.folder.parent / "links.csv"
-    rows = [f"10{place},{number},{birth},бумага" for place, (number, birth) in enumerate(policies.items())]
+    rows = [f"10{index},{number},{birth},бумага" for index, (number, birth) in enumerate(policies.items())]
     file.write_text("\n".join(("oid,policy_number,birth_date,consent", *rows)))
     done = await command(systems, "link", "import", str(file))
     assert done.code == 0, done.out + done.err
@@ -51,7 +53,7 @@ async def link(systems: Systems, policies: dict[str, str]) -> None:
 async def test_linked_policies_are_checked_and_mismatch_requires_review(tmp_path: Path) -> None:
     async with stand(tmp_path, people=30, arguments=["--ferzl"]) as systems:
         checked = await command(systems, "check", "--json")
-        findings = {one["code"]: one["severity"] for one in checked.json()["findings"]}
+        findings = {finding["code"]: finding["severity"] for finding in checked.json()["findings"]}
         assert findings["MM-CHECK-FERZL"] == "ok"
         async with medmost(systems, poll=(1, 2)) as running:
 
@@ -85,10 +87,10 @@ async def test_simulator_responses_match_official_schema(tmp_path: Path) -> None
                 f'<m:{name} xmlns:m="{TYPES}/mpiPersonInfoSchema" xmlns:c="{TYPES}/commonTypes">'
                 f"<c:externalRequestId>q</c:externalRequestId>{content}</m:{name}>"
             )
-            whole = f'<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>{body}</s:Body></s:Envelope>'
+            envelope = f'<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>{body}</s:Body></s:Envelope>'
             url, headers = systems.urls["gosuslugi"] + ADDRESS, {"X-Auth-Token": token}
-            async with systems.session.post(url, data=whole.encode(), headers=headers) as answer:
-                return etree.fromstring(await answer.read()).find("{*}Body")[0]
+            async with systems.session.post(url, data=envelope.encode(), headers=headers) as response:
+                return etree.fromstring(await response.read()).find("{*}Body")[0]
 
         def about(number: str) -> str:
             person = f"<m:personSearchInfo><m:pcy><c:enp>{number}</c:enp></m:pcy></m:personSearchInfo>"
@@ -96,25 +98,25 @@ async def test_simulator_responses_match_official_schema(tmp_path: Path) -> None
 
         for policy in (await systems.export("gosuslugi", "policies")).values():
             number = str(policy.get("Номер полиса"))
-            answer = await call("getPersonDataRequest", about(number))
-            assert misfits(answer) == [], number
-            assert answer.findtext(".//{*}enp") == number
+            response = await call("getPersonDataRequest", about(number))
+            assert misfits(response) == [], number
+            assert response.findtext(".//{*}enp") == number
         await told(systems, policies={number: {"status": "Временный", "now": "7756410834100001"}}, later=1)
         accepted = await call("getPersonDataRequest", about(number))
         assert later_misfits(accepted) == []
-        answer = await call(
+        response = await call(
             "getPersonDataPollRequest", f"<c:opToken>{accepted.findtext('{*}opToken')}</c:opToken>"
         )
-        assert [one.text for one in answer.iter("{*}pcyStatus")] == ["Временный", "Действующий"]
+        assert [element.text for element in response.iter("{*}pcyStatus")] == ["Временный", "Действующий"]
         assert misfits(await call("getPersonDataRequest", "")) == []
 
 
 async def test_pages_show_register_result(tmp_path: Path) -> None:
     number = policy(1)["policyNumber"]
-    async with office(tmp_path) as here:
-        await here.disagree(2)
-        await here.town.links(number)
-        register, town = Register(), here.town
+    async with office(tmp_path) as env:
+        await env.disagree(2)
+        await env.town.links(number)
+        register, town = Register(), env.town
         register.knows[number] = person((number, False), ("7756410834100001", True))
         emias = town.engine.pollers[Side.EMIAS]
         witness = Witness(town.context, town.database, emias, register, every=DAY, per_minute=60)
@@ -124,7 +126,7 @@ async def test_pages_show_register_result(tmp_path: Path) -> None:
                 "SELECT pair, id FROM conflict WHERE pair IN (SELECT pair FROM policy_check)"
             ).fetchall()
         )
-        async with here.browser("operator") as client:
+        async with env.browser("operator") as client:
             says = "По данным ФЕРЗЛ у человека действует другой полис"
             for path in (f"/pairs/{pair}", f"/conflicts/{conflict}"):
                 status, page = await client.ask("GET", path)

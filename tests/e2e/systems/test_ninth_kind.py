@@ -22,7 +22,11 @@ async def told(systems: Systems, *words: str) -> Any:
 
 async def by_number(systems: Systems, system: str) -> dict[str, Body]:
     name = {"emias": "prescriptionNumber", "gosuslugi": "Номер рецепта"}[system]
-    return {one[name]: one for one in (await systems.export(system, "prescriptions")).values() if name in one}
+    return {
+        record[name]: record
+        for record in (await systems.export(system, "prescriptions")).values()
+        if name in record
+    }
 
 
 async def test_custom_kind_and_renamed_field_synchronize(tmp_path: Path) -> None:
@@ -46,22 +50,27 @@ async def test_custom_kind_and_renamed_field_synchronize(tmp_path: Path) -> None
 
 
 async def prescriptions_go_both_ways(systems: Systems) -> None:
-    there, here = await by_number(systems, "emias"), await by_number(systems, "gosuslugi")
-    number = next(one for one in there if one in here and there[one]["status"] == "ACTIVE")
-    await systems.change(
-        "gosuslugi", "prescriptions", here[number]["id"], **{"Комментарий пациента": "Получу сам"}
+    at_emias, at_gosuslugi = await by_number(systems, "emias"), await by_number(systems, "gosuslugi")
+    number = next(
+        record for record in at_emias if record in at_gosuslugi and at_emias[record]["status"] == "ACTIVE"
     )
     await systems.change(
-        "emias", "prescriptions", there[number]["id"], dosageInstruction="по схеме", status="COMPLETED"
+        "gosuslugi", "prescriptions", at_gosuslugi[number]["id"], **{"Комментарий пациента": "Получу сам"}
     )
-    fresh = {name: value for name, value in there[number].items() if name not in STAMPS}
-    made = fresh | {"prescriptionNumber": "77Р-9999999", "status": "ACTIVE"}
-    await systems.act("emias", "POST", "prescriptions", made)
+    await systems.change(
+        "emias", "prescriptions", at_emias[number]["id"], dosageInstruction="по схеме", status="COMPLETED"
+    )
+    fresh = {name: value for name, value in at_emias[number].items() if name not in STAMPS}
+    new_record = fresh | {"prescriptionNumber": "77Р-9999999", "status": "ACTIVE"}
+    await systems.act("emias", "POST", "prescriptions", new_record)
     await told(systems, "sync")
-    there, here = await by_number(systems, "emias"), await by_number(systems, "gosuslugi")
-    assert there[number]["patientComment"] == "Получу сам"
-    assert (here[number]["Способ применения"], here[number]["Статус"]) == ("по схеме", "Отпущен")
-    assert here["77Р-9999999"]["Препарат"] == there["77Р-9999999"]["medication"]["name"]
+    at_emias, at_gosuslugi = await by_number(systems, "emias"), await by_number(systems, "gosuslugi")
+    assert at_emias[number]["patientComment"] == "Получу сам"
+    assert (at_gosuslugi[number]["Способ применения"], at_gosuslugi[number]["Статус"]) == (
+        "по схеме",
+        "Отпущен",
+    )
+    assert at_gosuslugi["77Р-9999999"]["Препарат"] == at_emias["77Р-9999999"]["medication"]["name"]
     audited = await told(systems, "audit", "--kind", "prescription")
     assert audited["healthy"], audited["findings"]
 
@@ -70,20 +79,26 @@ async def renamed_key_is_held_and_mended(systems: Systems) -> None:
     """Rename `policyNumber` to `omsNumber` in EMIAS, then check the hold and apply the proposed patch."""
     fault = {"effect": "field-renamed", "collection": "policies", "count": 1_000_000}
     await systems.faults("emias", fault | {"field": "policyNumber", "to": "omsNumber"})
-    shown = {one.get("Номер полиса") for one in (await systems.export("gosuslugi", "policies")).values()}
-    there = (await systems.export("emias", "policies")).values()
-    chosen = [one for one in there if one.get("phone") and one.get("policyNumber") in shown][:6]
-    for place, one in enumerate(chosen):
-        await systems.change("emias", "policies", one["id"], phone=f"+7999000{place:04}")
+    portal_numbers = {
+        record.get("Номер полиса") for record in (await systems.export("gosuslugi", "policies")).values()
+    }
+    emias_policies = (await systems.export("emias", "policies")).values()
+    chosen = [
+        record
+        for record in emias_policies
+        if record.get("phone") and record.get("policyNumber") in portal_numbers
+    ][:6]
+    for index, record in enumerate(chosen):
+        await systems.change("emias", "policies", record["id"], phone=f"+7999000{index:04}")
     before = (await told(systems, "sync"))["status"]
     (held,) = before["drift"]
     assert (held["field"], held["at"], held["moved_to"]) == ("policy_number", "policyNumber", "omsNumber")
     phones = {
-        one.get("Номер полиса"): one.get("Телефон")
-        for one in (await systems.export("gosuslugi", "policies")).values()
+        record.get("Номер полиса"): record.get("Телефон")
+        for record in (await systems.export("gosuslugi", "policies")).values()
     }
-    assert [phones[one["policyNumber"]] for one in chosen[:6]] == [
-        f"+7(999)000{place:04}" for place in range(6)
+    assert [phones[record["policyNumber"]] for record in chosen[:6]] == [
+        f"+7(999)000{index:04}" for index in range(6)
     ]
     proposed = await command(systems, "mapping", "drift", "--patch", str(systems.folder / "kinds"), "--json")
     assert "at: omsNumber" in proposed.json()["patches"]["policy"]
@@ -102,21 +117,26 @@ async def test_field_renamed_at_run_time(tmp_path: Path) -> None:
         await systems.faults("emias", fault | {"field": "policyNumber", "to": "omsNumber"})
         before = await told(systems, "status")
         assert before["drift"] == []
-        there = [one for one in (await systems.export("emias", "policies")).values() if "phone" in one]
-        changed = {one["policyNumber"]: f"+7999000{place:04}" for place, one in enumerate(there[:6])}
-        for one in there[:6]:
-            await systems.change("emias", "policies", one["id"], phone=changed[one["policyNumber"]])
+        emias_policies = [
+            record for record in (await systems.export("emias", "policies")).values() if "phone" in record
+        ]
+        changed = {
+            record["policyNumber"]: f"+7999000{index:04}" for index, record in enumerate(emias_policies[:6])
+        }
+        for record in emias_policies[:6]:
+            await systems.change("emias", "policies", record["id"], phone=changed[record["policyNumber"]])
         after = (await told(systems, "sync"))["status"]
         (held,) = after["drift"]
         assert (held["field"], held["at"], held["moved_to"]) == ("policy_number", "policyNumber", "omsNumber")
         assert not after["healthy"]
-        shown = {
-            one.get("Номер полиса"): one for one in (await systems.export("gosuslugi", "policies")).values()
+        portal_policies = {
+            record.get("Номер полиса"): record
+            for record in (await systems.export("gosuslugi", "policies")).values()
         }
         digits = {
-            number: "".join(filter(str.isdigit, shown[number]["Телефон"]))
+            number: "".join(filter(str.isdigit, portal_policies[number]["Телефон"]))
             for number in changed
-            if number in shown
+            if number in portal_policies
         }
         assert len(digits) >= 5
         assert all(digits[number] == changed[number].lstrip("+") for number in digits)
@@ -132,7 +152,7 @@ async def test_field_renamed_at_run_time(tmp_path: Path) -> None:
         assert standing["drift"] == []
         assert standing["kinds"]["policy"]["brake"]
         checked = await told(systems, "check")
-        assert "MM-CHECK-MAPPING" in {one["code"] for one in checked["findings"]}
+        assert "MM-CHECK-MAPPING" in {finding["code"] for finding in checked["findings"]}
         assert (await command(systems, "mapping", "apply")).code == 0
         end = (await told(systems, "sync"))["status"]
         assert (end["kinds"]["policy"]["behind"], end["kinds"]["policy"]["brake"], end["drift"]) == (

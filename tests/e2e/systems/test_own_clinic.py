@@ -43,13 +43,13 @@ async def test_custom_clinic_synchronizes_with_gosuslugi(tmp_path: Path) -> None
             clinic.keep(number, own.write(Side.EMIAS, shipped.read(Side.EMIAS, policy).fields, None))
         joins(systems, url)
         for words in (["mapping", "check"], ["system", "try", "emias", "--write"], ["check"]):
-            ran = await command(systems, *words, within=120)
-            assert ran.code == 0, str(ran)
-            assert "ЕМИАС" not in ran.out + ran.err
-        linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
+            result = await command(systems, *words, within=120)
+            assert result.code == 0, str(result)
+            assert "ЕМИАС" not in result.out + result.err
+        linked = {str(citizen["policy_number"]) for citizen in await link_everyone(systems)}
         for words in (["migrate"], ["audit"]):
-            ran = await command(systems, *words, within=120)
-            assert ran.code == 0, str(ran)
+            result = await command(systems, *words, within=120)
+            assert result.code == 0, str(result)
         level = [
             number for number, row in clinic.rows.items() if row.get("enp") in linked and row.get("phone")
         ]

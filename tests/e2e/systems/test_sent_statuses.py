@@ -13,8 +13,8 @@ from support.console.server import office
 
 
 async def test_each_status_shows_its_channel(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    async with office(tmp_path, people=40) as here:
-        town = here.town
+    async with office(tmp_path, people=40) as env:
+        town = env.town
         await town.links(
             *(town.emias.doc("policy", ref)["policyNumber"] for ref in town.emias.refs("policy"))
         )
@@ -30,16 +30,16 @@ async def test_each_status_shows_its_channel(tmp_path: Path, capsys: pytest.Capt
             "request", ref, history=history, statusId=15, statusName=row["title"], statusAt=row["at"]
         )
         await town.settles()
-        async with here.browser("senior") as client:
+        async with env.browser("senior") as client:
             headers = {"Accept": "text/html"}
-            async with client.session.get(f"/pairs/{pair}", headers=headers) as answer:
-                page = await answer.text()
+            async with client.session.get(f"/pairs/{pair}", headers=headers) as response:
+                page = await response.text()
         table = re.search(r"<h2>Как статусы ушли на Госуслуги</h2>.*?</table>", page, re.DOTALL)
         assert table is not None, page
         ways = dict(re.findall(r'<th scope="row">(.*?)</th>.*?data-label="Каким путём">(.*?)<', table[0]))
         assert ways.pop("Нужно исправить") == "через обмен"
         assert "medmost не отправлял" in ways.values()
         order = str(town.emias.doc("request", ref)["orderId"])
-        _, cards = await here.does("pairs.show", kind="request", key=order, values=True, titles=True)
+        _, cards = await env.does("pairs.show", kind="request", key=order, values=True, titles=True)
         print_pair(msgspec.to_builtins(cards))
         assert re.search(r"Нужно исправить, [^\n]*: (через обмен|by the exchange)", capsys.readouterr().out)

@@ -29,8 +29,8 @@ VISIT = Kind(
 def test_rejection_writes_back_configured_fields(
     side: Side, code: str, meaning: str | None, status: str | None
 ) -> None:
-    answer = VISIT.write_back_fields(side, code, meaning)
-    assert answer == (None if status is None else {"status": status})
+    write_back = VISIT.write_back_fields(side, code, meaning)
+    assert write_back == (None if status is None else {"status": status})
 
 
 def test_number_comparison_ignores_trailing_zeros() -> None:
@@ -52,7 +52,7 @@ def test_text_comparison_is_exact() -> None:
 def test_field_paths_resolve_to_titles() -> None:
     titles = {"history": ("История", "History"), "history.at": ("Время", "Time")}
     kind = msgspec.structs.replace(VISIT, titles=titles)
-    assert [kind.title_of(place, "en") for place in ("history", "history[0].at", "room")] == [
+    assert [kind.title_of(path, "en") for path in ("history", "history[0].at", "room")] == [
         "History", "History: Time", "room",
     ]  # fmt: skip
     assert kind.title_of("history[2].at", "ru") == "История: Время"

@@ -39,8 +39,8 @@ def test_several_system_codes_map_to_one_value(overlay: Path) -> None:
     (overlay / "schedule.yaml").write_text(USING)
     mapping = load_mappings(overlay)["schedule"]
     read = [
-        mapping.read(Side.EMIAS, {"arSpecialityId": shown}).fields["speciality_code"]
-        for shown in (200, 602, "3")
+        mapping.read(Side.EMIAS, {"arSpecialityId": wire_value}).fields["speciality_code"]
+        for wire_value in (200, 602, "3")
     ]
     assert read == ["602", "602", "3"]
     assert mapping.write(Side.EMIAS, {"speciality_code": "602"}, None) == {"arSpecialityId": 602}
@@ -53,7 +53,7 @@ def test_several_system_codes_map_to_one_value(overlay: Path) -> None:
 def test_unknown_code_makes_its_field_invalid(overlay: Path) -> None:
     (overlay / "schedule.yaml").write_text(USING)
     problems = load_mappings(overlay)["schedule"].read(Side.EMIAS, {"arSpecialityId": 999}).problems
-    assert ("speciality_code", "unknown_code") in [(one.field, one.reason) for one in problems]
+    assert ("speciality_code", "unknown_code") in [(problem.field, problem.reason) for problem in problems]
 
 
 def test_custom_table_overrides_shipped_table(overlay: Path) -> None:
@@ -81,11 +81,11 @@ def test_custom_table_overrides_shipped_table(overlay: Path) -> None:
 )
 def test_error_in_table_is_reported_with_line_number(overlay: Path, text: str, line: int, said: str) -> None:
     file = table(overlay, text)
-    with pytest.raises(Fatal) as told:
+    with pytest.raises(Fatal) as caught:
         load_mappings(overlay)
-    assert told.value.code == "MM-MAP-CROSSWALK"
-    assert f"{file}, строка {line}:" in told.value.ru
-    assert said in told.value.ru
+    assert caught.value.code == "MM-MAP-CROSSWALK"
+    assert f"{file}, строка {line}:" in caught.value.ru
+    assert said in caught.value.ru
 
 
 @pytest.mark.parametrize(
@@ -98,11 +98,11 @@ def test_error_in_table_is_reported_with_line_number(overlay: Path, text: str, l
 )
 def test_invalid_table_reference_is_reported(overlay: Path, old: str, new: str, said: str) -> None:
     (overlay / "schedule.yaml").write_text(USING.replace(old, new))
-    with pytest.raises(Fatal) as told:
+    with pytest.raises(Fatal) as caught:
         load_mappings(overlay)
-    assert told.value.code == "MM-MAP-CROSSWALK"
-    assert f"{overlay / 'schedule.yaml'}, строка 4" in told.value.ru
-    assert said in told.value.ru
+    assert caught.value.code == "MM-MAP-CROSSWALK"
+    assert f"{overlay / 'schedule.yaml'}, строка 4" in caught.value.ru
+    assert said in caught.value.ru
 
 
 def test_shipped_tables_are_valid() -> None:
@@ -115,9 +115,9 @@ def test_table_saved_by_spreadsheet_is_read(overlay: Path) -> None:
     """The file has semicolons, a BOM, a line break in a cell (Alt+Enter) and a trailing empty row."""
     rows = '602;602;602|200;"Терапевт\nучастковый"\r\n2;2;2;Уролог\r\n;;;'
     text = "\ufeffCode;Госуслуги;EMIAS_number;Title\r\n" + rows
-    told = read_crosswalk(table(overlay, text))
-    assert told.titles == {"602": "Терапевт участковый", "2": "Уролог"}
-    assert told.codes["602"].wire(Side.EMIAS) == (602, 200)
+    crosswalk = read_crosswalk(table(overlay, text))
+    assert crosswalk.titles == {"602": "Терапевт участковый", "2": "Уролог"}
+    assert crosswalk.codes["602"].wire(Side.EMIAS) == (602, 200)
 
 
 def test_csv_takes_precedence_over_workbook(overlay: Path) -> None:

@@ -119,7 +119,7 @@ UNFIT: list[tuple[str, Any, str]] = [
 @pytest.mark.parametrize(("form", "shown", "canonical"), SAME)
 def test_spellings_of_one_value_are_equal(form: str, shown: list[Any], canonical: Any) -> None:
     lens = LENSES[form]
-    assert [lens.read(one) for one in shown] == [canonical] * len(shown)
+    assert [lens.read(record) for record in shown] == [canonical] * len(shown)
     if canonical is not None and form != "not ended":
         assert lens.read(lens.write(canonical)) == canonical
 
@@ -128,10 +128,11 @@ def test_spellings_of_one_value_are_equal(form: str, shown: list[Any], canonical
 def test_invalid_value_is_reported_without_disclosing_it(form: str, shown: Any, reason: str) -> None:
     with pytest.raises(BadValue) as caught:
         LENSES[form].read(shown)
-    told = caught.value.problem("field", shown)
-    assert told.reason == reason
+    reported = caught.value.problem("field", shown)
+    assert reported.reason == reason
     assert (
-        str(shown).encode(errors="replace").decode() not in f"{told.reason} {told.value_class} {told.allowed}"
+        str(shown).encode(errors="replace").decode()
+        not in f"{reported.reason} {reported.value_class} {reported.allowed}"
     )
 
 
@@ -175,7 +176,7 @@ def test_canonical_value_is_written_in_wire_format(form: str, canonical: Any, wi
 
 def test_dictionary_maps_both_ways() -> None:
     lens = dictionary({"single": ("Единого образца", "Новый"), "old": (1,)}, "", "")
-    assert [lens.read(shown) for shown in ("Единого образца", "Новый", 1, "1", "", None)] == [
+    assert [lens.read(wire_value) for wire_value in ("Единого образца", "Новый", 1, "1", "", None)] == [
         "single",
         "single",
         "old",
@@ -190,8 +191,8 @@ def test_dictionary_maps_both_ways() -> None:
 
 
 def test_value_classes_do_not_disclose_values() -> None:
-    shown = [None, "", True, 4.5, "Иванова", "123", "a-1", [1, 2], {"a": 1}]
-    assert [value_class(one) for one in shown] == [
+    values = [None, "", True, 4.5, "Иванова", "123", "a-1", [1, 2], {"a": 1}]
+    assert [value_class(record) for record in values] == [
         "missing",
         "missing",
         "yes or no",

@@ -320,12 +320,12 @@ DOCS: dict[str, dict[Side, dict[str, Any]]] = {
 @pytest.mark.parametrize("kind", MAPPINGS)
 def test_both_documents_map_to_same_fields(kind: str) -> None:
     mapping = MAPPINGS[kind]
-    shown = {side: mapping.read(side, DOCS[kind][side]) for side in BOTH}
-    assert shown[G].problems == shown[E].problems == ()
+    by_side = {side: mapping.read(side, DOCS[kind][side]) for side in BOTH}
+    assert by_side[G].problems == by_side[E].problems == ()
     for field in mapping.kind.fields:
-        g, e = shown[G].fields[field.name], shown[E].fields[field.name]
+        g, e = by_side[G].fields[field.name], by_side[E].fields[field.name]
         assert history.in_sync(g, e) if field.style is Style.GROW else field.same(g, e), field.name
-    assert mapping.kind.key_of(shown[G].fields) == mapping.kind.key_of(shown[E].fields) is not None
+    assert mapping.kind.key_of(by_side[G].fields) == mapping.kind.key_of(by_side[E].fields) is not None
 
 
 @pytest.mark.parametrize("side", BOTH)
@@ -339,7 +339,7 @@ def test_writing_equal_values_changes_nothing(kind: str, side: Side) -> None:
 def _writes_all(kind: str, side: Side) -> bool:
     """Return whether every field of the kind can be written to `side`, as a create requires."""
     places = [field.place(side) for field in MAPPINGS[kind].rule.fields]
-    return all(place is not None and place.writes for place in places)
+    return all(location is not None and location.writes for location in places)
 
 
 @pytest.mark.parametrize(
@@ -348,10 +348,14 @@ def _writes_all(kind: str, side: Side) -> bool:
 def test_new_document_reads_as_its_source(kind: str, side: Side) -> None:
     mapping = MAPPINGS[kind]
     fields = mapping.read(side.other, DOCS[kind][side.other]).fields
-    made = mapping.read(side, mapping.write(side, fields, None))
-    assert made.problems == ()
+    reading = mapping.read(side, mapping.write(side, fields, None))
+    assert reading.problems == ()
     for name, value in fields.items():
-        assert history.in_sync(made.fields[name], value) if name == "history" else made.fields[name] == value
+        assert (
+            history.in_sync(reading.fields[name], value)
+            if name == "history"
+            else reading.fields[name] == value
+        )
 
 
 @pytest.mark.parametrize("kind", MAPPINGS)
@@ -359,8 +363,8 @@ def test_examples_round_trip(kind: str) -> None:
     mapping = MAPPINGS[kind]
     for field in mapping.rule.fields:
         for side in BOTH:
-            place = field.place(side)
-            if field.rows or field.example is None or place is None or not place.writes:
+            location = field.place(side)
+            if field.rows or field.example is None or location is None or not location.writes:
                 continue
             doc = mapping.write(side, {field.name: field.example}, None)
             assert mapping.read(side, doc).fields[field.name] == field.example, field.name
@@ -465,8 +469,8 @@ def test_measured_value_reaches_the_citizen_as_written(wire: Any, shown: str) ->
     row = {"code": "1", "name": "Белок", "value": wire, "low": wire}
     reading = mapping.read(E, {**DOCS["result"][E], "observations": [row]})
     assert reading.problems == ()
-    (there,) = mapping.write(G, reading.fields, None)["Показатели"]
-    assert (there["Значение"], there["Нижняя граница"]) == (shown, shown)
+    (portal_row,) = mapping.write(G, reading.fields, None)["Показатели"]
+    assert (portal_row["Значение"], portal_row["Нижняя граница"]) == (shown, shown)
     assert (
         mapping.read(G, mapping.write(G, reading.fields, None)).fields["observations"]
         == (reading.fields["observations"])
@@ -510,16 +514,16 @@ def test_placeholder_for_missing_name_is_accepted(kind: str, name: str, sign: st
     (doc if name in doc else doc["doctor"])[name] = sign
     reading = mapping.read(E, doc)
     assert reading.problems == ()
-    made = mapping.write(G, reading.fields, None)
-    assert "-" in made.values()  # a system that requires a name rejects an empty one
-    assert mapping.read(G, made).fields == reading.fields
+    new_doc = mapping.write(G, reading.fields, None)
+    assert "-" in new_doc.values()  # a system that requires a name rejects an empty one
+    assert mapping.read(G, new_doc).fields == reading.fields
     assert mapping.write(E, reading.fields, doc) == doc
 
 
 @pytest.mark.parametrize("side", BOTH)
 def test_record_without_last_name_member_is_invalid(side: Side) -> None:
     doc = {key: value for key, value in DOCS["policy"][side].items() if key not in ("lastName", "Фамилия")}
-    assert [(one.field, one.reason) for one in MAPPINGS["policy"].read(side, doc).problems] == [
+    assert [(problem.field, problem.reason) for problem in MAPPINGS["policy"].read(side, doc).problems] == [
         ("last_name", "missing")
     ]
     doc = {key: value for key, value in DOCS["policy"][side].items() if key not in ("firstName", "Имя")}

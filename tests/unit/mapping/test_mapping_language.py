@@ -108,8 +108,8 @@ def test_all_errors_are_reported_together(tmp_path: Path) -> None:
     (tmp_path / "slot.yaml").write_text(text.replace("collection:", "colection:"), encoding="utf-8")
     with pytest.raises(Fatal) as caught:
         load_mapping(tmp_path / "slot.yaml")
-    told = caught.value.en.splitlines()
-    assert len(told) == 4
+    messages = caught.value.en.splitlines()
+    assert len(messages) == 4
     for hint in (
         '"portal"; allowed: gosuslugi',
         "allowed: true / false",

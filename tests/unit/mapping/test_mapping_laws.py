@@ -35,7 +35,7 @@ moments = st.datetimes(
 
 def snils_of(number: int) -> str:
     body = f"{number:09d}"
-    return next(whole for check in range(101) if normalize.snils_check(whole := f"{body}{check:02d}"))
+    return next(snils for check in range(101) if normalize.snils_check(snils := f"{body}{check:02d}"))
 
 
 CANON: dict[str, st.SearchStrategy[Any]] = {
@@ -82,7 +82,7 @@ def writable(mapping: KindMapping, side: Side) -> list[FieldRule]:
     return [
         field
         for field in mapping.rule.fields
-        if (place := field.place(side)) is not None and place.writes and field.style is not Style.GROW
+        if (location := field.place(side)) is not None and location.writes and field.style is not Style.GROW
     ]
 
 
@@ -96,12 +96,12 @@ def records(mapping: KindMapping, side: Side) -> st.SearchStrategy[dict[str, Any
 def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
     onto = mapping.write(side, data.draw(records(mapping, side)), {"ownField": {"kept": [1]}})
-    before, kept = mapping.read(side, onto).fields, copy.deepcopy(onto)
+    before, original = mapping.read(side, onto).fields, copy.deepcopy(onto)
     for name, value in data.draw(records(mapping, side)).items():
         after = mapping.write(side, {name: value}, onto)
         assert mapping.read(side, after).fields == {**before, name: value}
         assert after["ownField"] == {"kept": [1]}
-    assert onto == kept
+    assert onto == original
 
 
 @pytest.mark.parametrize(("kind", "side"), EVERY)
@@ -133,8 +133,8 @@ rows = st.fixed_dictionaries(
 def test_history_gains_missing_rows(side: Side, first: list[Any], second: list[Any]) -> None:
     mapping = MAPPINGS["request"]
     doc = mapping.write(side, {"history": first}, None)
-    shown = mapping.read(side, doc).fields["history"]
-    assert history.in_sync(shown, first)
+    stored_rows = mapping.read(side, doc).fields["history"]
+    assert history.in_sync(stored_rows, first)
     grown = mapping.write(side, {"history": second}, doc)
     after = mapping.read(side, grown).fields["history"]
     assert not history.missing_rows(after, second)
@@ -159,7 +159,7 @@ anything = st.recursive(
 @given(data=st.data())
 def test_reading_arbitrary_input_never_raises(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
-    keys = {place.at.split(".")[0] for field in mapping.rule.fields if (place := field.place(side))}
+    keys = {location.at.split(".")[0] for field in mapping.rule.fields if (location := field.place(side))}
     doc = {key: data.draw(anything) for key in keys}
     if kind == "request" and side is Side.GOSUSLUGI and data.draw(st.booleans()):
         inside = ("id", "eserviceId", "orderDate", "orderAttributes", "orderAttachmentFiles", "statuses")
@@ -191,13 +191,13 @@ def test_every_field_reports_wrong_type_without_value(kind: str, side: Side) -> 
     mapping = MAPPINGS[kind]
     secret = "Тайна-7756410834123459"
     for field in mapping.rule.fields:
-        place = field.place(side)
-        if place is None or "[" in place.at:
+        location = field.place(side)
+        if location is None or "[" in location.at:
             continue
         doc: Any = [secret]
-        for key in reversed(place.at.split(".")):
+        for key in reversed(location.at.split(".")):
             doc = {key: doc}
-        told = [problem for problem in mapping.read(side, doc).problems if problem.reason != "missing"]
-        assert [problem.field.split("[")[0] for problem in told] == [field.name]
-        assert told[0].reason == "type"
-        assert secret not in str(told)
+        reported = [problem for problem in mapping.read(side, doc).problems if problem.reason != "missing"]
+        assert [problem.field.split("[")[0] for problem in reported] == [field.name]
+        assert reported[0].reason == "type"
+        assert secret not in str(reported)

@@ -58,14 +58,14 @@ def put(here: Any, steps: list[Any], wire: Any) -> Any:
     if isinstance(here, list):
         number = step if step == 0 else next(n for n, row in enumerate(here) if row[step[0]] == step[1])
         return [put(row, further, wire) if n == number else row for n, row in enumerate(here)]
-    made = dict(here)
+    copied = dict(here)
     if further:
-        made[step] = put(here[step], further, wire)
+        copied[step] = put(here[step], further, wire)
     elif wire is MISSING:
-        made.pop(step, None)
+        copied.pop(step, None)
     else:
-        made[step] = wire
-    return made
+        copied[step] = wire
+    return copied
 
 
 def value_of(fields: dict[str, Any], field: FieldRule, leaf: RowField) -> Any:
@@ -82,17 +82,17 @@ def by_format(lens: Lens, wire: Any) -> tuple[Any, bool]:
 
 @pytest.mark.parametrize(("kind", "side", "field", "leaf"), EVERY, ids=IDS)
 def test_lens_laws_hold_for_field(kind: str, side: Side, field: FieldRule, leaf: RowField) -> None:
-    mapping, lens, place = MAPPINGS[kind], lens_of(leaf, side), leaf.place(side)
+    mapping, lens, location = MAPPINGS[kind], lens_of(leaf, side), leaf.place(side)
     assert lens is not None
     sample = mapping.rule.sample.shown(side)
     wire_codes = [wire for rule in leaf.codes.values() for wire in rule.wire(side)]
-    form = place.form or ""
-    lacking = classes_of(form)
+    form = location.form or ""
+    missing_classes = classes_of(form)
     law = Law(mapping, side, field, leaf, lens)
-    for wire in draws(place.form, wire_codes, DRAWS, f"{kind} {side} {leaf.name}"):
-        lacking -= {name for name in lacking if CLASSES[name][0](wire)}
+    for wire in draws(location.form, wire_codes, DRAWS, f"{kind} {side} {leaf.name}"):
+        missing_classes -= {name for name in missing_classes if CLASSES[name][0](wire)}
         law.holds(show(sample, field, leaf, side, wire), sample, wire)
-    assert not lacking, "these value classes were never generated"
+    assert not missing_classes, "these value classes were never generated"
 
 
 class Law:
@@ -113,14 +113,14 @@ class Law:
         if self.grows:
             return
         reading = self.mapping.read(self.side, doc)
-        told = {problem.reason for problem in reading.problems}
+        reported = {problem.reason for problem in reading.problems}
         assert value_of(reading.fields, self.field, self.leaf) == canonical
         # Such a member must be present but may be empty.
         may_be_empty = self.leaf.empty is not None and wire is not MISSING
         required = self.leaf.required and canonical is None and not may_be_empty
-        assert bool(told) == (not fits or required)
-        assert told <= {"missing", "type", "format", "range", "unknown_code"}
-        if told or not self.writes:
+        assert bool(reported) == (not fits or required)
+        assert reported <= {"missing", "type", "format", "range", "unknown_code"}
+        if reported or not self.writes:
             return
         name = self.field.name
         assert self.mapping.write(self.side, {name: reading.fields[name]}, doc) == doc
@@ -138,7 +138,7 @@ def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
     fields = [
         field
         for field in mapping.rule.fields
-        if (place := field.place(side)) is not None and not field.rows and "[" not in place.at
+        if (location := field.place(side)) is not None and not field.rows and "[" not in location.at
     ]
     values = {
         field.name: list(

@@ -100,21 +100,21 @@ def test_overlay_applies_to_list_rows(overlay: Path) -> None:
 def test_error_is_reported_in_overlay_file(overlay: Path, old: str, new: str, line: int, said: str) -> None:
     file = overlay / "policy.yaml"
     file.write_text(RENAMED.replace(old, new))
-    with pytest.raises(Fatal) as told:
+    with pytest.raises(Fatal) as caught:
         load_mappings(overlay)
-    assert f"{file}, строка {line}" in told.value.ru
-    assert f"{file}, line {line}" in told.value.en
-    assert said in told.value.ru
+    assert f"{file}, строка {line}" in caught.value.ru
+    assert f"{file}, line {line}" in caught.value.en
+    assert said in caught.value.ru
 
 
 def test_clash_with_a_shipped_field_is_found(overlay: Path) -> None:
     (overlay / "policy.yaml").write_text(
         "extends: policy\nfields:\n  - name: snils\n    emias: {at: phone}\n"
     )
-    with pytest.raises(Fatal) as told:
+    with pytest.raises(Fatal) as caught:
         load_mappings(overlay)
-    assert "phone" in told.value.ru
-    assert "policy.yaml, строка" in told.value.ru
+    assert "phone" in caught.value.ru
+    assert "policy.yaml, строка" in caught.value.ru
 
 
 WITHOUT_TYPE = "extends: policy\nfields: [{name: policy_type, emias: null}]\n"

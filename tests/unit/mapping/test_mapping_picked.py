@@ -32,15 +32,15 @@ def keys(text: str) -> path_writer.Keys:
 
 
 def put(doc: dict[str, Any], text: str, wire: Any, constants: path_writer.Constants = {}) -> dict[str, Any]:  # noqa: B006
-    made = dict(doc)
-    path_writer.put(made, keys(text), wire, constants)
-    return made
+    copied = dict(doc)
+    path_writer.put(copied, keys(text), wire, constants)
+    return copied
 
 
 def drop(doc: dict[str, Any], text: str, constants: path_writer.Constants = {}) -> dict[str, Any]:  # noqa: B006
-    made = dict(doc)
-    path_writer.drop(made, keys(text), constants)
-    return made
+    copied = dict(doc)
+    path_writer.drop(copied, keys(text), constants)
+    return copied
 
 
 @pytest.mark.parametrize(
@@ -100,12 +100,12 @@ def test_fhir_kind_round_trips(kind: str) -> None:
     reading = mapping.read(E, doc)
     assert reading.problems == ()
     assert mapping.write(E, reading.fields, doc) == doc
-    made = mapping.write(E, reading.fields, None)
-    assert made["resourceType"] == doc["resourceType"]
-    assert mapping.read(E, made) == reading
+    new_doc = mapping.write(E, reading.fields, None)
+    assert new_doc["resourceType"] == doc["resourceType"]
+    assert mapping.read(E, new_doc) == reading
     at_both = {rule.name for rule in mapping.rule.fields if rule.place(Side.GOSUSLUGI) is not None}
-    there = mapping.read(Side.GOSUSLUGI, mapping.write(Side.GOSUSLUGI, reading.fields, None)).fields
-    assert {name: there[name] for name in at_both} == {name: reading.fields[name] for name in at_both}
+    portal_fields = mapping.read(Side.GOSUSLUGI, mapping.write(Side.GOSUSLUGI, reading.fields, None)).fields
+    assert {name: portal_fields[name] for name in at_both} == {name: reading.fields[name] for name in at_both}
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -113,11 +113,11 @@ def test_cleared_fields_leave_no_empty_containers(kind: str) -> None:
     """FHIR allows neither empty objects nor empty lists."""
     mapping: KindMapping = MAPPINGS[kind]
     fields = mapping.read(E, mapping.rule.sample.emias).fields
-    whole = mapping.write(E, fields, None)
+    full_doc = mapping.write(E, fields, None)
     for rule in mapping.rule.fields:
         if rule.required or rule.rows or rule.emias is None:
             continue
-        less = mapping.write(E, {rule.name: None}, whole)
+        less = mapping.write(E, {rule.name: None}, full_doc)
         assert not list(_empty(less)), rule.name
         assert mapping.read(E, less).fields == {**fields, rule.name: None}
         assert mapping.read(E, mapping.write(E, {rule.name: fields[rule.name]}, less)).fields == fields

@@ -51,10 +51,10 @@ def test_planted_mistake_is_rejected_at_load(tmp_path: Path, file: Path) -> None
     assert error.code in {"MM-MAP-RULE", "MM-MAP-WORD", "MM-MAP-SYNTAX"}
     saying = [line for line in error.en.splitlines() if says in line]
     assert saying, error.en
-    told = next((line for line in saying if str(tmp_path) in line), saying[0])
+    error_line = next((line for line in saying if str(tmp_path) in line), saying[0])
     lines = [number for number, line in enumerate(text.splitlines(), 1) if "# wrong" in line]
     if lines and "# whole" not in text:
-        named = int(re.search(rf"{re.escape(str(target))}, line (\d+)", told)[1])
+        named = int(re.search(rf"{re.escape(str(target))}, line (\d+)", error_line)[1])
         assert lines[0] - 2 <= named <= lines[0]  # the line of the field or of the keyword
 
 

@@ -44,8 +44,8 @@ def test_schema_rejects_what_loader_rejects(wrong: dict[str, Any]) -> None:
 
 def test_published_schema_is_up_to_date() -> None:
     assert orjson.loads((DOCS / "kind.schema.json").read_bytes()) == SCHEMA
-    shown = CliRunner().invoke(app, ["mapping", "schema"])
-    assert orjson.loads(shown.stdout) == SCHEMA
+    result = CliRunner().invoke(app, ["mapping", "schema"])
+    assert orjson.loads(result.stdout) == SCHEMA
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])

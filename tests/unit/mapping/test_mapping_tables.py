@@ -120,7 +120,7 @@ def test_field_read_alone_equals_field_read_with_record(kind: str) -> None:
     mapping = MAPPINGS[kind]
     for side in BOTH:
         doc = mapping.write(side, {rule.name: rule.example for rule in mapping.rule.fields}, None)
-        whole = mapping.read(side, doc).fields
-        assert {name: mapping.read_field(name, side, doc).fields for name in whole} == {
-            name: {name: value} for name, value in whole.items()
+        all_fields = mapping.read(side, doc).fields
+        assert {name: mapping.read_field(name, side, doc).fields for name in all_fields} == {
+            name: {name: value} for name, value in all_fields.items()
         }

@@ -64,37 +64,37 @@ def test_examples_round_trip(kind: str, side: Side) -> None:
 
 
 def test_record_is_shown_both_ways(file: Path) -> None:
-    ran = CliRunner().invoke(
+    result = CliRunner().invoke(
         app, ["mapping", "try", "policy", str(written(file)), "--from", "gosuslugi", "--json", *CONFIG]
     )
-    assert ran.exit_code == 0, ran.output
-    told = orjson.loads(ran.stdout)
-    assert told["emias"]["policyNumber"] == "7756410834123459"
-    assert told["emias"]["birthDate"] == "1985-03-15"
-    assert told["fields"]["phone"] == "+79102206415"
-    assert "secondName" not in told["emias"]
-    assert told["carried_untouched"] == ["id", "редакция"]
+    assert result.exit_code == 0, result.output
+    report = orjson.loads(result.stdout)
+    assert report["emias"]["policyNumber"] == "7756410834123459"
+    assert report["emias"]["birthDate"] == "1985-03-15"
+    assert report["fields"]["phone"] == "+79102206415"
+    assert "secondName" not in report["emias"]
+    assert report["carried_untouched"] == ["id", "редакция"]
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
 def test_all_invalid_fields_are_reported_together(file: Path, lang: str) -> None:
     written(file, **{"Дата рождения": "31.02.1985", "Пол": "Ж", "Статус": None})
     command = ["--lang", lang, "mapping", "try", "policy", str(file), "--from", "gosuslugi", *CONFIG]
-    ran = CliRunner().invoke(app, command)
-    assert ran.exit_code == 1
-    said = [line for line in ran.output.splitlines() if line.startswith("✗")]
-    assert [line.split("(")[0].split()[-1] for line in said] == ["birth_date", "sex", "status"]
-    assert ("строка 9" if lang == "ru" else "line 9") in said[0]
-    assert "Мужской, Женский" in said[1]
-    assert ("подходит: ДД.ММ.ГГГГ" if lang == "ru" else "allowed") in said[0]
+    result = CliRunner().invoke(app, command)
+    assert result.exit_code == 1
+    messages = [line for line in result.output.splitlines() if line.startswith("✗")]
+    assert [line.split("(")[0].split()[-1] for line in messages] == ["birth_date", "sex", "status"]
+    assert ("строка 9" if lang == "ru" else "line 9") in messages[0]
+    assert "Мужской, Женский" in messages[1]
+    assert ("подходит: ДД.ММ.ГГГГ" if lang == "ru" else "allowed") in messages[0]
 
 
 def test_long_value_is_truncated_in_table_but_complete_in_record(file: Path) -> None:
     written(file, Фамилия="Я" * 100_000)
-    ran = CliRunner().invoke(
+    result = CliRunner().invoke(
         app, ["--lang", "en", "mapping", "try", "policy", str(file), "--from", "gosuslugi", *CONFIG]
     )
-    table, record = ran.stdout.split("EMIAS:\n")
+    table, record = result.stdout.split("EMIAS:\n")
     assert "100000 signs in all" in table
     assert len(table) < 50_000
     assert orjson.loads(record)["lastName"] == "Я" * 100_000
@@ -116,11 +116,11 @@ def test_non_object_document_is_invalid(doc: object) -> None:
 
 def test_malformed_file_is_reported_with_line_number(file: Path) -> None:
     file.write_text('{\n "Пол": "Женский",\n "Имя": }\n')
-    ran = CliRunner().invoke(
+    result = CliRunner().invoke(
         app, ["--lang", "ru", "mapping", "try", "policy", str(file), "--from", "gosuslugi", *CONFIG]
     )
-    assert ran.exit_code == 2
-    assert "строка 3" in ran.stderr
+    assert result.exit_code == 2
+    assert "строка 3" in result.stderr
 
 
 def test_every_invalid_overlay_is_reported(tmp_path: Path) -> None:
@@ -128,10 +128,10 @@ def test_every_invalid_overlay_is_reported(tmp_path: Path) -> None:
     kinds.mkdir()
     for kind in ("policy", "visit"):
         (kinds / f"{kind}.yaml").write_text(f"extends: {kind}\nowner: me\n")
-    ran = CliRunner().invoke(app, ["--lang", "ru", "mapping", "check", "--config", str(tmp_path)])
-    assert ran.exit_code == 2
-    assert f"{kinds / 'policy.yaml'}, строка 2" in ran.stderr
-    assert f"{kinds / 'visit.yaml'}, строка 2" in ran.stderr
+    result = CliRunner().invoke(app, ["--lang", "ru", "mapping", "check", "--config", str(tmp_path)])
+    assert result.exit_code == 2
+    assert f"{kinds / 'policy.yaml'}, строка 2" in result.stderr
+    assert f"{kinds / 'visit.yaml'}, строка 2" in result.stderr
 
 
 def test_missing_value_is_located_at_its_parent() -> None:

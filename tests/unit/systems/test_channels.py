@@ -46,29 +46,29 @@ async def stop(here: Town, kind: str, stage: str = "stopped") -> None:
 # The `none` channel.
 async def test_kind_without_channel_is_read_from_emias_and_counts_as_synced(tmp_path: Path) -> None:
     systems = channelled("policy")
-    async with town(tmp_path, systems=systems, channels={"policy": "none"}) as here:
-        here.emias.put("policy", policy())
-        await here.settles()
-        assert await here.states("policy") == {"level": 1}
+    async with town(tmp_path, systems=systems, channels={"policy": "none"}) as env:
+        env.emias.put("policy", policy())
+        await env.settles()
+        assert await env.states("policy") == {"level": 1}
         assert systems[G].system.refs("policy") == []
-        assert not any((await here.database.read(deliveries.pending)).values())
+        assert not any((await env.database.read(deliveries.pending)).values())
 
 
 async def test_record_without_channel_is_not_audit_finding(tmp_path: Path) -> None:
-    async with town(tmp_path, systems=channelled("policy"), channels={"policy": "none"}) as here:
-        here.emias.put("policy", policy())
-        await here.settles()
+    async with town(tmp_path, systems=channelled("policy"), channels={"policy": "none"}) as env:
+        env.emias.put("policy", policy())
+        await env.settles()
         report = await audit(
-            here.context, here.database, here.systems, ["policy"], lambda *_: None, pauses=(0.0, 0.0)
+            env.context, env.database, env.systems, ["policy"], lambda *_: None, pauses=(0.0, 0.0)
         )
         assert (report.findings, report.foreign, report.kinds["policy"].level) == ([], [], 1)
 
 
 async def test_other_kinds_use_exchange_channel(tmp_path: Path) -> None:
     systems = channelled("schedule")
-    async with town(tmp_path, systems=systems, channels={"schedule": "none"}) as here:
-        here.emias.put("policy", policy())
-        await here.settles()
+    async with town(tmp_path, systems=systems, channels={"schedule": "none"}) as env:
+        env.emias.put("policy", policy())
+        await env.settles()
         assert len(systems[G].system.refs("policy")) == 1
 
 
@@ -90,76 +90,76 @@ def test_webhook_for_kind_outside_exchange_is_ignored() -> None:
 async def test_alternating_values_conflict_only_if_others_can_write(
     tmp_path: Path, ours: tuple[Side, ...], asked: bool
 ) -> None:
-    async with town(tmp_path) as here:
-        here.context.mappings["policy"] = mappings()["policy"].with_kind(ours=ours)
-        ref = here.emias.put("policy", policy())
-        await here.settles()
-        (at_gosuslugi,) = here.gosuslugi.refs("policy")
+    async with town(tmp_path) as env:
+        env.context.mappings["policy"] = mappings()["policy"].with_kind(ours=ours)
+        ref = env.emias.put("policy", policy())
+        await env.settles()
+        (at_gosuslugi,) = env.gosuslugi.refs("policy")
         states: set[str] = set()
         for _ in range(6):
-            here.emias.edit("policy", ref, phone="+79100000001")
-            await here.settles()
-            states |= set(await here.states("policy"))
-            here.gosuslugi.edit("policy", at_gosuslugi, Телефон="+79100000003")
-            await here.settles()
+            env.emias.edit("policy", ref, phone="+79100000001")
+            await env.settles()
+            states |= set(await env.states("policy"))
+            env.gosuslugi.edit("policy", at_gosuslugi, Телефон="+79100000003")
+            await env.settles()
         assert ("conflict" in states) == asked
 
 
 # Changing the channel.
 async def test_channel_of_paired_records_cannot_change_implicitly(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        here.emias.put("policy", policy())
-        await here.settles()
+    async with town(tmp_path) as env:
+        env.emias.put("policy", policy())
+        await env.settles()
         with pytest.raises(Fatal, match=r"MM-CHANNEL-CHANGED.*medmost channel forget policy"):
-            await recognise(here, policy="none")
-        await recognise(here)
+            await recognise(env, policy="none")
+        await recognise(env)
 
 
 async def test_channel_of_unused_kind_can_change(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        await recognise(here, policy="none")
-        await recognise(here)
+    async with town(tmp_path) as env:
+        await recognise(env, policy="none")
+        await recognise(env)
 
 
 async def test_purged_side_is_treated_as_never_ingested(tmp_path: Path) -> None:
     systems = both_systems()
-    async with town(tmp_path, systems=systems) as here:
-        here.emias.put("policy", policy())
-        here.gosuslugi.put("organization", _clinic())
-        await here.settles()
+    async with town(tmp_path, systems=systems) as env:
+        env.emias.put("policy", policy())
+        env.gosuslugi.put("organization", _clinic())
+        await env.settles()
         with pytest.raises(Fatal, match="MM-CHANNEL-BUSY"):
-            await reset_channel(here.context, here.database, "policy", "ann")
-        await stop(here, "policy")
-        assert await reset_channel(here.context, here.database, "policy", "ann") == 1
-        await recognise(here, policy="none")
-        assert await here.states("policy") == {"behind": 1}
-        assert len(here.gosuslugi.refs("policy")) == 1
+            await reset_channel(env.context, env.database, "policy", "ann")
+        await stop(env, "policy")
+        assert await reset_channel(env.context, env.database, "policy", "ann") == 1
+        await recognise(env, policy="none")
+        assert await env.states("policy") == {"behind": 1}
+        assert len(env.gosuslugi.refs("policy")) == 1
     again = {G: Channelled(systems[G], {"policy": NoChannel()}), E: systems[E]}
-    async with town(tmp_path, systems=again, channels={"policy": "none"}) as here:
-        await here.settles()
-        assert await here.states("policy") == {"level": 1}
+    async with town(tmp_path, systems=again, channels={"policy": "none"}) as env:
+        await env.settles()
+        assert await env.states("policy") == {"level": 1}
 
 
 async def test_records_are_matched_again_after_channel_reset(tmp_path: Path) -> None:
     systems = both_systems()
-    async with town(tmp_path, systems=systems) as here:
-        here.emias.put("policy", policy())
-        await here.settles()
-        await stop(here, "policy")
-        await reset_channel(here.context, here.database, "policy", "ann")
-        await stop(here, "policy", "full")
-        await here.settles()
-        assert await here.states("policy") == {"level": 1}
-        assert [len(here.systems[side].refs("policy")) for side in BOTH] == [1, 1]
+    async with town(tmp_path, systems=systems) as env:
+        env.emias.put("policy", policy())
+        await env.settles()
+        await stop(env, "policy")
+        await reset_channel(env.context, env.database, "policy", "ann")
+        await stop(env, "policy", "full")
+        await env.settles()
+        assert await env.states("policy") == {"level": 1}
+        assert [len(env.systems[side].refs("policy")) for side in BOTH] == [1, 1]
 
 
 async def test_pair_only_in_gosuslugi_is_purged_completely(tmp_path: Path) -> None:
-    async with town(tmp_path, stage="observe") as here:
-        here.gosuslugi.put("organization", _clinic())
-        await here.settles()
-        await stop(here, "organization")
-        assert await reset_channel(here.context, here.database, "organization", "ann") == 1
-        assert await here.states("organization") == {}
+    async with town(tmp_path, stage="observe") as env:
+        env.gosuslugi.put("organization", _clinic())
+        await env.settles()
+        await stop(env, "organization")
+        assert await reset_channel(env.context, env.database, "organization", "ann") == 1
+        assert await env.states("organization") == {}
 
 
 def _clinic() -> dict[str, Any]:
@@ -171,17 +171,17 @@ def _clinic() -> dict[str, Any]:
 async def test_unconfirmed_create_is_not_retried_for_rejected_visit(tmp_path: Path) -> None:
     """The request was lost and the booking was then rejected, so a retry would block the slot."""
     clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        await anna_arrives(here)
-        here.emias.loses_requests(1)
-        ref = here.gosuslugi.put("visit", visit(G, ANNA))
-        await here.engine.poll_once(["visit"])
-        await here.engine.deliverers[E]._run_once()
-        await here.engine.deliverers[E]._run_once()
-        assert (await here.states("visit"), here.emias.refs("visit")) == ({"behind": 1}, [])
-        here.gosuslugi.edit(
+    async with town(tmp_path, clock=clock) as env:
+        await anna_arrives(env)
+        env.emias.loses_requests(1)
+        ref = env.gosuslugi.put("visit", visit(G, ANNA))
+        await env.engine.poll_once(["visit"])
+        await env.engine.deliverers[E]._run_once()
+        await env.engine.deliverers[E]._run_once()
+        assert (await env.states("visit"), env.emias.refs("visit")) == ({"behind": 1}, [])
+        env.gosuslugi.edit(
             "visit", ref, **{"Статус записи": "Отклонена", "Причина отмены": "Запись не подтверждена"}
         )
-        await here.engine.poll_once(["visit"])
-        await pass_minutes(here, clock, E, 5)
-        assert (await here.states("visit"), here.emias.written("visit")) == ({"level": 1}, [])
+        await env.engine.poll_once(["visit"])
+        await pass_minutes(env, clock, E, 5)
+        assert (await env.states("visit"), env.emias.written("visit")) == ({"level": 1}, [])

@@ -45,8 +45,8 @@ class Line:
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         self.sent.append(etree.fromstring(request.body or b"").find("{*}Body")[0])
-        answer = self.answers.pop(0)
-        return HttpResponse(500 if b"Fault" in answer else 200, {}, answer)
+        response = self.answers.pop(0)
+        return HttpResponse(500 if b"Fault" in response else 200, {}, response)
 
     async def close(self) -> None:
         """Do nothing, because the stub holds no resources."""
@@ -64,13 +64,15 @@ def taken() -> bytes:
 def events(tmp_path: Path, line: Line, refused: set[str] = frozenset(), **settings: Any) -> StatusEvents:
     key, certificate = ecdsa_files(tmp_path)
     signer = make_signer("ecdsa", str(key), str(certificate), (), ())
-    whole = Smev3Settings(**{"url": "https://smev.example/ws", "env": "SVCDEV", **settings})
-    exchange = Smev3(whole, SoapClient(Side.GOSUSLUGI, whole.url, line, 5.0), signer, Templates())
+    full_settings = Smev3Settings(**{"url": "https://smev.example/ws", "env": "SVCDEV", **settings})
+    exchange = Smev3(
+        full_settings, SoapClient(Side.GOSUSLUGI, full_settings.url, line, 5.0), signer, Templates()
+    )
 
     async def known(messages: Any) -> set[str]:
         return refused & set(messages)
 
-    return StatusEvents(whole, exchange, Templates(), load_event_codes(), known, lambda: NOW)
+    return StatusEvents(full_settings, exchange, Templates(), load_event_codes(), known, lambda: NOW)
 
 
 def name_in(message: etree._Element) -> str:
@@ -80,10 +82,10 @@ def name_in(message: etree._Element) -> str:
 @official
 async def test_messages_match_official_schema(tmp_path: Path) -> None:
     line = Line(taken(), enveloped(f'<t:GetResponseResponse xmlns:t="{BASE}/1.3"/>'), taken())
-    told = events(tmp_path, line, mnemonic="CLINIC")
-    await told.tell(ORDER, ROW)
-    assert await told.next_answer() is None
-    await told.acknowledge(Smev3Answer("1a77671a-bcc2-11e8-bb3a-6149e818f8fe", ""))
+    sender = events(tmp_path, line, mnemonic="CLINIC")
+    await sender.tell(ORDER, ROW)
+    assert await sender.next_answer() is None
+    await sender.acknowledge(Smev3Answer("1a77671a-bcc2-11e8-bb3a-6149e818f8fe", ""))
     schema = etree.XMLSchema(etree.parse(FOLDER / "smev-message-exchange-types-1.3.xsd"))
     for message in line.sent:
         assert schema.validate(message), schema.error_log
@@ -93,8 +95,8 @@ async def test_event_contains_request_status(tmp_path: Path) -> None:
     line = Line(taken())
     await events(tmp_path, line).tell(ORDER, ROW)
     event = next(line.sent[0].iter("{*}eventServiceRequest"))
-    shown = {etree.QName(one).localname: one.text for one in event.iter() if not len(one)}
-    assert shown == {
+    values = {etree.QName(element).localname: element.text for element in event.iter() if not len(element)}
+    assert values == {
         "orderId": ORDER, "eventDate": "2026-11-23T10:00:07+03:00", "eventComment": "Готово", "techCode": "3",
         "cancelAllowed": "false", "sendMessageAllowed": "false",
     }  # fmt: skip
@@ -105,7 +107,7 @@ async def test_signature_covers_signed_content(tmp_path: Path) -> None:
     line = Line(taken())
     await events(tmp_path, line).tell(ORDER, ROW)
     (message,) = line.sent
-    named = next(one for one in message.iter() if one.get("Id") == "SIGNED")
+    named = next(element for element in message.iter() if element.get("Id") == "SIGNED")
     digest = base64.b64decode(next(message.iter(f"{DS}DigestValue")).text)
     assert digest == hashlib.sha256(signed_form(named)).digest()
     certificate = x509.load_der_x509_certificate(
@@ -119,9 +121,9 @@ async def test_signature_covers_signed_content(tmp_path: Path) -> None:
 
 
 def test_signed_form_ignores_prefixes_and_line_breaks() -> None:
-    one = '<a:x xmlns:a="urn:a" xmlns:b="urn:b" b:n="1" m="2">\n  <b:y>т </b:y>\n  <a:z/></a:x>'
+    prefixed = '<a:x xmlns:a="urn:a" xmlns:b="urn:b" b:n="1" m="2">\n  <b:y>т </b:y>\n  <a:z/></a:x>'
     other = '<x xmlns="urn:a" m="2" q:n="1" xmlns:q="urn:b" xmlns:unused="urn:c"><q:y>т </q:y><z></z></x>'
-    forms = {signed_form(etree.fromstring(text)) for text in (one, other)}
+    forms = {signed_form(etree.fromstring(text)) for text in (prefixed, other)}
     inside = "<ns2:y>т </ns2:y><ns1:z></ns1:z>"
     form = f'<ns1:x xmlns:ns1="urn:a" xmlns:ns2="urn:b" ns2:n="1" m="2">{inside}</ns1:x>'
     assert forms == {form.encode()}
@@ -139,25 +141,25 @@ def test_message_id_encodes_order_number(order: str) -> None:
 
 async def test_resent_event_keeps_its_id(tmp_path: Path) -> None:
     line = Line(taken(), fault("MessageIsAlreadySent"))
-    told = events(tmp_path, line)
-    await told.tell(ORDER, ROW)
-    await told.tell(ORDER, ROW)
-    assert len({name_in(one) for one in line.sent}) == 1
+    sender = events(tmp_path, line)
+    await sender.tell(ORDER, ROW)
+    await sender.tell(ORDER, ROW)
+    assert len({name_in(sent_message) for sent_message in line.sent}) == 1
 
 
 async def test_rejected_event_is_resent_with_new_id(tmp_path: Path) -> None:
     refused, line = set[str](), Line(taken(), taken())
-    told = events(tmp_path, line, refused)
-    await told.tell(ORDER, ROW)
+    sender = events(tmp_path, line, refused)
+    await sender.tell(ORDER, ROW)
     refused.add(name_in(line.sent[0]))
-    await told.tell(ORDER, ROW)
-    assert len({name_in(one) for one in line.sent}) == 2
+    await sender.tell(ORDER, ROW)
+    assert len({name_in(sent_message) for sent_message in line.sent}) == 2
 
 
 async def test_old_status_gets_current_message_id(tmp_path: Path) -> None:
     line = Line(fault("StaleMessageId"), taken())
     await events(tmp_path, line).tell(ORDER, ROW | {"at": "2026-01-10T10:00:00.000+0300"})
-    first, second = (UUID(name_in(one)).time // 10_000_000 for one in line.sent)
+    first, second = (UUID(name_in(sent_message)).time // 10_000_000 for sent_message in line.sent)
     assert second - first > 300 * 86_400
 
 
@@ -182,20 +184,20 @@ async def test_status_without_code_is_rejected(tmp_path: Path) -> None:
 
 
 def response(content: str) -> bytes:
-    given = f"<t:MessageID>a-1</t:MessageID><t:To>-</t:To>{content}"
+    response_data = f"<t:MessageID>a-1</t:MessageID><t:To>-</t:To>{content}"
     inside = (
         "<t:OriginalMessageId>m-1</t:OriginalMessageId>"
-        f"<t:SenderProvidedResponseData>{given}</t:SenderProvidedResponseData>"
+        f"<t:SenderProvidedResponseData>{response_data}</t:SenderProvidedResponseData>"
         "<t:MessageMetadata><t:MessageId>a-1</t:MessageId></t:MessageMetadata>"
     )
     spaces = f'xmlns:t="{BASE}/1.3" xmlns:b="{BASE}/basic/1.3"'
-    whole = f"<t:ResponseMessage><t:Response>{inside}</t:Response></t:ResponseMessage>"
-    return enveloped(f"<t:GetResponseResponse {spaces}>{whole}</t:GetResponseResponse>")
+    response_message = f"<t:ResponseMessage><t:Response>{inside}</t:Response></t:ResponseMessage>"
+    return enveloped(f"<t:GetResponseResponse {spaces}>{response_message}</t:GetResponseResponse>")
 
 
 def content(code: str, words: str) -> str:
-    answer = f"<v><code>{code}</code><message>{words}</message></v>"
-    return f"<b:MessagePrimaryContent>{answer}</b:MessagePrimaryContent>"
+    payload = f"<v><code>{code}</code><message>{words}</message></v>"
+    return f"<b:MessagePrimaryContent>{payload}</b:MessagePrimaryContent>"
 
 
 def status(category: str) -> str:

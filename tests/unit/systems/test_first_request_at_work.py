@@ -46,37 +46,37 @@ async def delivers(here: Town, clock: HandClock, seconds: int) -> None:
 
 async def test_create_is_retried_until_first_request_finishes(tmp_path: Path) -> None:
     clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        here.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
-        here.emias.loses_requests()
-        is_still_at_work(here, 3)
-        await here.engine.poll_once()
-        await delivers(here, clock, 60)
-        await here.settles()
-        assert await here.states("policy") == {"level": 1}
-        assert len({effect.key for effect in here.emias.written()}) == len(here.emias.refs("policy")) == 1
+    async with town(tmp_path, clock=clock) as env:
+        env.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
+        env.emias.loses_requests()
+        is_still_at_work(env, 3)
+        await env.engine.poll_once()
+        await delivers(env, clock, 60)
+        await env.settles()
+        assert await env.states("policy") == {"level": 1}
+        assert len({effect.key for effect in env.emias.written()}) == len(env.emias.refs("policy")) == 1
 
 
 async def test_update_is_retried_until_first_request_finishes(tmp_path: Path) -> None:
     clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        ref = here.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
-        await here.settles()
-        here.gosuslugi.edit("policy", ref, Телефон="+7(910)7654321")
-        is_still_at_work(here, 2)
-        await here.engine.poll_once()
-        await delivers(here, clock, 60)
-        assert await here.states("policy") == {"level": 1}
-        assert here.emias.doc("policy", here.emias.refs("policy")[0])["phone"] == "+79107654321"
+    async with town(tmp_path, clock=clock) as env:
+        ref = env.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
+        await env.settles()
+        env.gosuslugi.edit("policy", ref, Телефон="+7(910)7654321")
+        is_still_at_work(env, 2)
+        await env.engine.poll_once()
+        await delivers(env, clock, 60)
+        assert await env.states("policy") == {"level": 1}
+        assert env.emias.doc("policy", env.emias.refs("policy")[0])["phone"] == "+79107654321"
 
 
 async def test_persistent_409_is_held_for_review(tmp_path: Path) -> None:
     clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        here.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
-        is_still_at_work(here, 1000)
-        await here.engine.poll_once()
-        await delivers(here, clock, 180)
-        assert await here.states("policy") == {"refused": 1}
-        assert here.emias.calls["write"] < 10
-        assert (await here.database.read(deliveries.pending))["waiting"] == 0
+    async with town(tmp_path, clock=clock) as env:
+        env.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
+        is_still_at_work(env, 1000)
+        await env.engine.poll_once()
+        await delivers(env, clock, 180)
+        assert await env.states("policy") == {"refused": 1}
+        assert env.emias.calls["write"] < 10
+        assert (await env.database.read(deliveries.pending))["waiting"] == 0

@@ -53,7 +53,7 @@ class Calendar:
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         address = urlsplit(request.url)
         table, _, ref = address.path.strip("/").partition("/")
-        rows, asked = self.tables[table], parse_qs(address.query)
+        rows, query = self.tables[table], parse_qs(address.query)
         self.calls.append(f"{request.method} {address.path}")
         if self.busy:
             self.busy -= 1
@@ -65,13 +65,13 @@ class Calendar:
                 {} if "patient_id" in sent else {"patient_id": rows[ref]["patient_id"]}
             )
         if ref:
-            shown: Any = self.shown(table, ref)
+            payload: Any = self.shown(table, ref)
         else:
-            wanted = asked.get("patient", [None])[0]
-            found = [one for one in rows if wanted in (None, rows[one].get("patient_id"))]
-            shown = [] if asked.get("page", ["0"]) != ["0"] else [self.shown(table, one) for one in found]
+            wanted = query.get("patient", [None])[0]
+            found = [delivery for delivery in rows if wanted in (None, rows[delivery].get("patient_id"))]
+            payload = [] if query.get("page", ["0"]) != ["0"] else [self.shown(table, one) for one in found]
         headers = {"Date": "Thu, 24 Dec 2026 10:00:00 GMT", "Content-Type": "application/json"}
-        return HttpResponse(200, headers, json.dumps(shown).encode())
+        return HttpResponse(200, headers, json.dumps(payload).encode())
 
     def shown(self, table: str, ref: str) -> dict[str, Any]:
         row = dict(self.tables[table][ref])
@@ -96,20 +96,20 @@ async def test_lists_and_reads_resolve_reference_to_policy_number(
     system: DescribedSystem, calendar: Calendar
 ) -> None:
     pages = [page async for page in system.changes("visit", None)]
-    seen = await system.read("visit", "7")
-    for shown in (pages[0].observations[0], seen):
-        assert shown is not None
-        assert shown.doc is not None
-        assert shown.doc["medmost"] == {"patient": "7700"}
+    observation = await system.read("visit", "7")
+    for loaded in (pages[0].observations[0], observation):
+        assert loaded is not None
+        assert loaded.doc is not None
+        assert loaded.doc["medmost"] == {"patient": "7700"}
     assert calendar.calls.count("GET /patients/1") == 1
 
 
 async def test_new_record_gets_id_for_its_policy_number(system: DescribedSystem, calendar: Calendar) -> None:
-    made = await system.write(visit({"medmost": {"patient": "7701"}, "at": "11:00"}))
+    created = await system.write(visit({"medmost": {"patient": "7701"}, "at": "11:00"}))
     assert calendar.tables["visits"]["8"] == {"patient_id": "2", "at": "11:00"}
-    assert isinstance(made, Observation)
-    assert made.doc is not None
-    assert made.doc["medmost"] == {"patient": "7701"}
+    assert isinstance(created, Observation)
+    assert created.doc is not None
+    assert created.doc["medmost"] == {"patient": "7701"}
 
 
 async def test_reassigned_number_resolves_to_new_record(system: DescribedSystem, calendar: Calendar) -> None:
@@ -140,11 +140,11 @@ async def test_failed_list_does_not_mark_record_as_missing(
 
 
 async def test_update_leaves_reference_unchanged(system: DescribedSystem, calendar: Calendar) -> None:
-    seen = await system.read("visit", "7")
-    assert seen is not None
-    assert seen.doc is not None
+    observation = await system.read("visit", "7")
+    assert observation is not None
+    assert observation.doc is not None
     calendar.calls.clear()
-    changed = visit({**seen.doc, "at": "11:00"}, seen)
+    changed = visit({**observation.doc, "at": "11:00"}, observation)
     await system.write(changed)
     assert calendar.tables["visits"]["7"] == {"patient_id": "1", "at": "11:00"}
     assert "GET /patients" not in calendar.calls

@@ -39,7 +39,7 @@ def orders(errors: dict[int, MedmostError]) -> Orders:
 
 
 def rows(number: int) -> list[dict[str, Any]]:
-    return [{"id": str(one), "редакция": 1, "orderId": one} for one in range(number)]
+    return [{"id": str(index), "редакция": 1, "orderId": index} for index in range(number)]
 
 
 def answered(status: int, code: str) -> MedmostError:
@@ -61,9 +61,9 @@ ERRORS = [
 
 @pytest.mark.parametrize("error", ERRORS, ids=str)
 async def test_one_failing_order_does_not_block_others(error: MedmostError) -> None:
-    whole = await orders({1: error}).completed(rows(3), 0.0)
-    assert len(whole) == 3
-    assert without_order(whole) == ["1"]
+    completed = await orders({1: error}).completed(rows(3), 0.0)
+    assert len(completed) == 3
+    assert without_order(completed) == ["1"]
 
 
 async def test_sole_failing_order_is_deferred_on_second_attempt() -> None:

@@ -52,9 +52,9 @@ def words_of_systems() -> tuple[set[str], set[str]]:
             *map(file.get, ("record", "answer", "tombstones")),
         ]
         listed = [file["list"].get(word) for word in ("ask", "items", "pages", "clock", "next")]
-        asked = [name for part in listed if isinstance(part, dict) for name in part]
-        shown = [part for place in texts_in([places, listed]) for part in (place, *place.split("."))]
-        words |= {word for word in (*codes, *shown, *asked) if not PLAIN.fullmatch(word)}
+        parameter_names = [name for part in listed if isinstance(part, dict) for name in part]
+        path_parts = [part for path in texts_in([places, listed]) for part in (path, *path.split("."))]
+        words |= {word for word in (*codes, *path_parts, *parameter_names) if not PLAIN.fullmatch(word)}
         at = [file["records"], file["login"].get("at"), *texts_in(file.get("webhooks"))]
         addresses |= {address.partition("{")[0] for address in texts_in(at)}
     return words - MEANINGS, {address for address in addresses if len(address) > 1}
@@ -132,21 +132,21 @@ def errors(**means: Any) -> Errors:
 
 
 def test_first_present_path_provides_error_code() -> None:
-    one = errors()
-    assert one.complaint(400, {"issue": {"code": 7, "text": "Нет", "at": "phone"}}) == Complaint(
+    definition = errors()
+    assert definition.complaint(400, {"issue": {"code": 7, "text": "Нет", "at": "phone"}}) == Complaint(
         "7", "Нет", "phone"
     )
-    assert one.complaint(400, {"error": "invalid_client"}) == Complaint("invalid_client", "")
+    assert definition.complaint(400, {"error": "invalid_client"}) == Complaint("invalid_client", "")
     for body in (None, [], "x", {"issue": []}, {"error": {"deep": 1}}):
-        assert one.complaint(418, body) == Complaint("HTTP 418", "")
+        assert definition.complaint(418, body) == Complaint("HTTP 418", "")
 
 
 def test_code_takes_precedence_over_message_and_status() -> None:
-    one = errors(busy=(409,), stale=("409 HAPI-0989",), duplicate=("TWIN",))
-    assert one.meaning(409, "X", "") == "busy"
-    assert one.meaning(409, "X", "HAPI-0989: changed") == "stale"
-    assert one.meaning(409, "TWIN", "HAPI-0989: changed") == "duplicate"
-    assert one.meaning(400, "X", "HAPI-0989: changed") is None
+    definition = errors(busy=(409,), stale=("409 HAPI-0989",), duplicate=("TWIN",))
+    assert definition.meaning(409, "X", "") == "busy"
+    assert definition.meaning(409, "X", "HAPI-0989: changed") == "stale"
+    assert definition.meaning(409, "TWIN", "HAPI-0989: changed") == "duplicate"
+    assert definition.meaning(400, "X", "HAPI-0989: changed") is None
 
 
 @pytest.mark.parametrize(
@@ -196,27 +196,30 @@ async def booked(here: Town, side: Side) -> str:
 
 async def test_slot_taken_in_emias_rejects_visit(tmp_path: Path) -> None:
     """The visit is rejected immediately, without waiting for the slot or retrying."""
-    async with town(tmp_path) as here:
-        ref = await booked(here, G)
-        refuses_writes(here, E, foreign("slot_taken"), 1)
-        await here.settles()
-        shown = here.gosuslugi.doc("visit", ref)
-        assert (shown["Статус записи"], shown["Причина отмены"]) == ("Отклонена", "Время отдано")
-        assert here.emias.refs("visit") == []
+    async with town(tmp_path) as env:
+        ref = await booked(env, G)
+        refuses_writes(env, E, foreign("slot_taken"), 1)
+        await env.settles()
+        portal_visit = env.gosuslugi.doc("visit", ref)
+        assert (portal_visit["Статус записи"], portal_visit["Причина отмены"]) == (
+            "Отклонена",
+            "Время отдано",
+        )
+        assert env.emias.refs("visit") == []
 
 
 async def test_slot_taken_in_gosuslugi_is_retried(tmp_path: Path) -> None:
     clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        ref = await booked(here, E)
-        refuses_writes(here, G, foreign("slot_taken"), 3)
-        await here.engine.poll_once()
+    async with town(tmp_path, clock=clock) as env:
+        ref = await booked(env, E)
+        refuses_writes(env, G, foreign("slot_taken"), 3)
+        await env.engine.poll_once()
         for _ in range(30):
-            while await here.engine.deliverers[G]._run_once():
+            while await env.engine.deliverers[G]._run_once():
                 pass
             clock.at += 1.0
-        assert len(here.gosuslugi.refs("visit")) == 1
-        assert here.emias.doc("visit", ref)["status"] == "BOOKED"
+        assert len(env.gosuslugi.refs("visit")) == 1
+        assert env.emias.doc("visit", ref)["status"] == "BOOKED"
 
 
 def test_kind_file_with_system_error_code_still_works(tmp_path: Path) -> None:

@@ -37,13 +37,13 @@ REFUSALS = [
 # The engine.
 @pytest.mark.parametrize("error", REFUSALS, ids=lambda error: type(error).__name__)
 async def test_rejected_list_ends_only_one_polling_cycle(tmp_path: Path, error: MedmostError) -> None:
-    async with town(tmp_path) as here:
-        here.emias.refuses_list("policy", error)
-        here.emias.put("organization", {"oid": "1.2.643.5.1.13.13.12.2.77.10425"})
+    async with town(tmp_path) as env:
+        env.emias.refuses_list("policy", error)
+        env.emias.put("organization", {"oid": "1.2.643.5.1.13.13.12.2.77.10425"})
         stop = asyncio.Event()
-        running = asyncio.create_task(here.engine.run(stop))
+        running = asyncio.create_task(env.engine.run(stop))
         async with asyncio.timeout(20):
-            while not await here.states("organization"):
+            while not await env.states("organization"):
                 await asyncio.sleep(0.02)
         assert not running.done()
         stop.set()
@@ -51,49 +51,49 @@ async def test_rejected_list_ends_only_one_polling_cycle(tmp_path: Path, error: 
 
 
 async def test_rejected_list_is_reported_until_readable(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        here.emias.refuses_list("policy", REFUSALS[0])
-        passed = await here.engine.poll_once(["policy"])
+    async with town(tmp_path) as env:
+        env.emias.refuses_list("policy", REFUSALS[0])
+        passed = await env.engine.poll_once(["policy"])
         assert passed[E, "policy"].error is REFUSALS[0]
-        here.emias.refuses_list("policy", None)
-        await here.engine.poll_once(["policy"])
-        events = await here.database.read(lambda tx: event_log.events_after(tx, 0))
+        env.emias.refuses_list("policy", None)
+        await env.engine.poll_once(["policy"])
+        events = await env.database.read(lambda tx: event_log.events_after(tx, 0))
         assert [event[2] for event in events] == ["page", "page-ok"]
 
 
 async def test_one_failing_list_is_not_outage(tmp_path: Path) -> None:
     """Other requests succeed, so no outage is reported and the list is not polled in a loop."""
-    async with town(tmp_path) as here:
-        here.emias.refuses_list("visit", Transient("MM-SYS-DOWN", "ошибка", "it failed"))
+    async with town(tmp_path) as env:
+        env.emias.refuses_list("visit", Transient("MM-SYS-DOWN", "ошибка", "it failed"))
         stop = asyncio.Event()
-        running = asyncio.create_task(here.engine.run(stop))
+        running = asyncio.create_task(env.engine.run(stop))
         await asyncio.sleep(4.5)  # two cycles of the outage check
-        calls = here.emias.calls["page"]
+        calls = env.emias.calls["page"]
         stop.set()
         await running
-        events = await here.database.read(lambda tx: event_log.events_after(tx, 0))
+        events = await env.database.read(lambda tx: event_log.events_after(tx, 0))
         assert "unreachable" not in [event[2] for event in events]
-        assert calls <= len(here.context.mappings) + 1
+        assert calls <= len(env.context.mappings) + 1
 
 
 async def test_unreadable_record_is_retried_with_backoff(tmp_path: Path) -> None:
     """The delay doubles after each failure, up to ten minutes."""
     clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        poller = here.engine.pollers[E]
+    async with town(tmp_path, clock=clock) as env:
+        poller = env.engine.pollers[E]
 
         def fail() -> None:
             raise Transient("MM-SYS-DOWN", "ошибка", "it failed")
 
         rests = []
         for _ in range(9):
-            here.emias.meanwhile("read", fail)
+            env.emias.meanwhile("read", fail)
             with pytest.raises(Transient):
                 await poller.backlog([("policy", "p-1"), ("policy", "p-2")])
-            began = clock.at
+            started_at = clock.at
             while poller.resting.now():
                 clock.at += 5.0
-            rests.append(clock.at - began)
+            rests.append(clock.at - started_at)
         assert rests == [5, 10, 20, 40, 80, 160, 320, 600, 600]
         await poller.backlog([("policy", "p-1")])
         assert not poller.resting.now()
@@ -152,23 +152,35 @@ FOREIGN = [
 async def test_expired_token_restarts_polling_cycle(status: int, body: Any) -> None:
     """This applies to any error code, and to a token stored before a restart."""
     pages = Pages(status, body, lambda token: token == "kept")
-    kept = {"since": None, "token": "kept", "started": NOW.isoformat()}
-    seen = [one.ref async for page in emias(pages).changes("policy", kept) for one in page.observations]
-    assert seen == ["p-1", "p-2"]
+    stored_cursor = {"since": None, "token": "kept", "started": NOW.isoformat()}
+    listed_refs = [
+        observation.ref
+        async for page in emias(pages).changes("policy", stored_cursor)
+        for observation in page.observations
+    ]
+    assert listed_refs == ["p-1", "p-2"]
     assert pages.tokens[:2] == ["kept", None]
 
 
 async def test_persistently_failing_token_restarts_polling_cycle() -> None:
     """The failure may be temporary, so the token is retried for several cycles first."""
     pages = Pages(500, None, lambda token: token == "kept")
-    kept, system, failed = {"since": None, "token": "kept", "started": NOW.isoformat()}, emias(pages), 0
+    stored_cursor, system, failed = (
+        {"since": None, "token": "kept", "started": NOW.isoformat()},
+        emias(pages),
+        0,
+    )
     while failed < 10:
         try:
-            seen = [one.ref async for page in system.changes("policy", kept) for one in page.observations]
+            listed_refs = [
+                observation.ref
+                async for page in system.changes("policy", stored_cursor)
+                for observation in page.observations
+            ]
             break
         except Transient:
             failed += 1
-    assert seen == ["p-1", "p-2"]
+    assert listed_refs == ["p-1", "p-2"]
     assert 3 <= failed < 10
 
 
@@ -182,11 +194,11 @@ async def test_rejecting_every_token_does_not_cause_endless_loop() -> None:
 async def test_cyclic_pagination_raises_error() -> None:
     class Circle(Pages):
         async def __call__(self, request: HttpRequest) -> HttpResponse:
-            answer = await super().__call__(request)
+            response = await super().__call__(request)
             if request.method == "POST":
-                return answer
+                return response
             assert len(self.tokens) < 10
-            return self._json(orjson.loads(answer.body) | {"nextPageToken": "ab"[len(self.tokens) % 2]})
+            return self._json(orjson.loads(response.body) | {"nextPageToken": "ab"[len(self.tokens) % 2]})
 
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
         _ = [page async for page in emias(Circle(400, None, lambda _: False)).changes("policy", None)]
@@ -194,14 +206,16 @@ async def test_cyclic_pagination_raises_error() -> None:
 
 # Gosuslugi page numbers.
 async def test_rejected_page_number_restarts_from_first_page() -> None:
-    asked: list[int] = []
+    requested_pages: list[int] = []
 
     async def fetch(since: datetime | None, page: int, size: int) -> Listing:
-        asked.append(page)
+        requested_pages.append(page)
         if page:
             raise refusal("page_out_of_range", "Нет такой страницы")
         return Listing([(NOW, "p-1", 1, {"id": "p-1"})], size, None, NOW)
 
-    kept = Position(border=NOW, started=NOW, page=3, row="p-9", size=5)
-    seen = [doc["id"] async for docs, _, _ in walk(fetch, kept, 5, chase=False) for doc in docs]
-    assert (seen, asked) == (["p-1"], [3, 0])
+    stored_cursor = Position(border=NOW, started=NOW, page=3, row="p-9", size=5)
+    listed_refs = [
+        doc["id"] async for docs, _, _ in walk(fetch, stored_cursor, 5, chase=False) for doc in docs
+    ]
+    assert (listed_refs, requested_pages) == (["p-1"], [3, 0])

@@ -39,8 +39,17 @@ def gost(tmp_path: Path) -> tuple[Path, Path]:
             pytest.fail("the GOST engine is required here")
         pytest.skip("no GOST engine: make system installs it")
     key, certificate = tmp_path / "key.pem", tmp_path / "cert.pem"
-    made = ("-engine", "gost", "-algorithm", "gost2012_256", "-pkeyopt", "paramset:A", "-out", str(key))
-    assert _openssl("genpkey", *made).returncode == 0
+    key_options = (
+        "-engine",
+        "gost",
+        "-algorithm",
+        "gost2012_256",
+        "-pkeyopt",
+        "paramset:A",
+        "-out",
+        str(key),
+    )
+    assert _openssl("genpkey", *key_options).returncode == 0
     subject = "/C=RU/CN=TEST/O=Test/1.2.643.100.1=1027700132195"
     request = ("-engine", "gost", "-new", "-x509", "-md_gost12_256", "-key", str(key), "-days", "30")
     assert _openssl("req", *request, "-subj", subject, "-out", str(certificate)).returncode == 0
@@ -63,8 +72,8 @@ def _verified(tmp_path: Path, cms: bytes, message: bytes, certificate: Path, eng
 @pytest.mark.gost
 @pytest.mark.parametrize("as_text", [False, True])
 async def test_gost_cms_verifies_over_the_same_bytes(gost, tmp_path, as_text) -> None:
-    given = [path.read_text() if as_text else str(path) for path in gost]
-    cms = await make_signer("openssl-gost", *given).sign_cms(MESSAGE)
+    signer_files = [path.read_text() if as_text else str(path) for path in gost]
+    cms = await make_signer("openssl-gost", *signer_files).sign_cms(MESSAGE)
     assert _verified(tmp_path, cms, MESSAGE, gost[1], ("-engine", "gost"))
     assert not _verified(tmp_path, cms, MESSAGE + b"x", gost[1], ("-engine", "gost"))
 
@@ -104,16 +113,16 @@ async def test_hanging_command_times_out(ecdsa, monkeypatch) -> None:
 
 @pytest.mark.gost
 async def test_key_is_never_on_the_command_line(gost, monkeypatch) -> None:
-    seen: list[tuple[str, ...]] = []
+    received: list[tuple[str, ...]] = []
     run = signing._run
 
     async def watched(command, data, files):
-        seen.append(tuple(command))
+        received.append(tuple(command))
         return await run(command, data, files)
 
     monkeypatch.setattr(signing, "_run", watched)
     await make_signer("openssl-gost", *map(str, gost)).sign_cms(MESSAGE)
-    line = " ".join(seen[0])
+    line = " ".join(received[0])
     assert "BEGIN" not in line
     assert str(gost[0]) not in line
     assert MESSAGE.decode() not in line
@@ -135,22 +144,25 @@ def test_unusable_signer_is_rejected_at_startup(kind, key, certificate) -> None:
 # Common file formats.
 def _forms(folder: Path, key: Path, certificate: Path) -> dict[str, Path]:
     """Write the certificate and the key in the formats that CAs and editors produce."""
-    made = {name: folder / name for name in ("cer", "p7b", "p7b-text", "base64", "mark", "key", "key-base64")}
+    files = {
+        name: folder / name for name in ("cer", "p7b", "p7b-text", "base64", "mark", "key", "key-base64")
+    }
     assert (
-        _openssl("x509", "-in", str(certificate), "-outform", "DER", "-out", str(made["cer"])).returncode == 0
-    )
-    bundle = ("crl2pkcs7", "-nocrl", "-certfile", str(certificate))
-    assert _openssl(*bundle, "-outform", "DER", "-out", str(made["p7b"])).returncode == 0
-    assert _openssl(*bundle, "-out", str(made["p7b-text"])).returncode == 0
-    made["base64"].write_bytes(base64.encodebytes(made["cer"].read_bytes()))
-    made["mark"].write_text(certificate.read_text(), encoding="utf-8-sig")
-    engine = ("-engine", "gost") if _gost_works() else ()
-    assert (
-        _openssl("pkey", *engine, "-in", str(key), "-outform", "DER", "-out", str(made["key"])).returncode
+        _openssl("x509", "-in", str(certificate), "-outform", "DER", "-out", str(files["cer"])).returncode
         == 0
     )
-    made["key-base64"].write_bytes(base64.encodebytes(made["key"].read_bytes()))
-    return made
+    bundle = ("crl2pkcs7", "-nocrl", "-certfile", str(certificate))
+    assert _openssl(*bundle, "-outform", "DER", "-out", str(files["p7b"])).returncode == 0
+    assert _openssl(*bundle, "-out", str(files["p7b-text"])).returncode == 0
+    files["base64"].write_bytes(base64.encodebytes(files["cer"].read_bytes()))
+    files["mark"].write_text(certificate.read_text(), encoding="utf-8-sig")
+    engine = ("-engine", "gost") if _gost_works() else ()
+    assert (
+        _openssl("pkey", *engine, "-in", str(key), "-outform", "DER", "-out", str(files["key"])).returncode
+        == 0
+    )
+    files["key-base64"].write_bytes(base64.encodebytes(files["key"].read_bytes()))
+    return files
 
 
 async def test_every_common_file_format_can_sign(ecdsa, tmp_path) -> None:
@@ -185,8 +197,8 @@ def test_leaf_certificate_is_found_in_chain(tmp_path, clinic) -> None:
         ]
     for name, key in zip(names, (centre, owner), strict=True):
         more = (key.public_key(), x509.random_serial_number(), now, now + timedelta(days=30))
-        made = x509.CertificateBuilder(names[0], name, *more).sign(centre, hashes.SHA256())
-        chain += made.public_bytes(serialization.Encoding.PEM)
+        issued = x509.CertificateBuilder(names[0], name, *more).sign(centre, hashes.SHA256())
+        chain += issued.public_bytes(serialization.Encoding.PEM)
     (tmp_path / "chain.pem").write_bytes(chain)
     assert read_certificate(str(tmp_path / "chain.pem")).public_key() == owner.public_key()
 
@@ -197,7 +209,7 @@ def test_invalid_files_are_reported_with_remedy(ecdsa, tmp_path) -> None:
     assert _openssl("pkcs8", "-topk8", "-in", key, "-out", str(locked), "-passout", "pass:x").returncode == 0
     nothing = tmp_path / "header.key"
     nothing.write_bytes(b"0\x0anothing")
-    for given, named, remedy in (
+    for signer_files, named, remedy in (
         ((certificate, key), key, "swapped"),
         ((certificate, certificate), certificate, "swapped"),
         ((str(locked), certificate), str(locked), "openssl pkey"),
@@ -206,7 +218,7 @@ def test_invalid_files_are_reported_with_remedy(ecdsa, tmp_path) -> None:
         ((key, str(tmp_path / "gone.cer")), "gone.cer", "cannot be read"),
     ):
         with pytest.raises(Fatal) as refused:
-            make_signer("ecdsa", *given)
+            make_signer("ecdsa", *signer_files)
         assert named in refused.value.en
         assert remedy in refused.value.en
 
@@ -217,7 +229,7 @@ def test_invalid_files_are_reported_with_remedy(ecdsa, tmp_path) -> None:
 async def test_gost_is_verified_without_engine(tmp_path, monkeypatch, curve) -> None:
     """Create a certificate hash and a signature with OpenSSL, then verify both without its engine."""
     key, certificate = tmp_path / "key.pem", tmp_path / "cert.pem"
-    made = (
+    key_options = (
         "-engine",
         "gost",
         "-algorithm",
@@ -227,7 +239,7 @@ async def test_gost_is_verified_without_engine(tmp_path, monkeypatch, curve) -> 
         "-out",
         str(key),
     )
-    assert _openssl("genpkey", *made).returncode == 0
+    assert _openssl("genpkey", *key_options).returncode == 0
     request = ("-engine", "gost", "-new", "-x509", "-md_gost12_256", "-key", str(key), "-subj", "/CN=T")
     assert _openssl("req", *request, "-out", str(certificate)).returncode == 0
     signature = _openssl(*signing.GOST_DIGEST[1:], "-sign", str(key), data=MESSAGE).stdout

@@ -18,8 +18,8 @@ STAMP = datetime(2026, 11, 23, 12, tzinfo=UTC)
 
 
 def _seen(context: Context, kind: str) -> datetime | None:
-    told = Observation(side=Side.EMIAS, kind=kind, ref="1", version=1, doc={}, stamp=STAMP)
-    return context.map_observation(told).observation.stamp
+    observation = Observation(side=Side.EMIAS, kind=kind, ref="1", version=1, doc={}, stamp=STAMP)
+    return context.map_observation(observation).observation.stamp
 
 
 @pytest.mark.parametrize("kind", ["visit", "policy"])

@@ -87,12 +87,12 @@ async def test_signature_covers_body_timestamp_and_addressing_headers(tmp_path: 
     root = etree.fromstring(await signed(Templates(), Markup("<a>ё</a>"), ADDRESSING, signer, at))
     named = {element.get(ID): element for element in root.iter() if element.get(ID)}
     references = list(root.iter(f"{DS}Reference"))
-    assert [named[one.get("URI")[1:]].tag.rpartition("}")[2] for one in references] == [
+    assert [named[reference.get("URI")[1:]].tag.rpartition("}")[2] for reference in references] == [
         "Body", "Timestamp", "MessageID", "ReplyTo", "To", "Action",
     ]  # fmt: skip
-    for one in references:
-        digest = hashlib.sha256(canonical(named[one.get("URI")[1:]])).digest()
-        assert base64.b64decode(one.findtext(f"{DS}DigestValue")) == digest
+    for reference in references:
+        digest = hashlib.sha256(canonical(named[reference.get("URI")[1:]])).digest()
+        assert base64.b64decode(reference.findtext(f"{DS}DigestValue")) == digest
     certificate = x509.load_der_x509_certificate(base64.b64decode(named["X509-1"].text))
     value = base64.b64decode(root.findtext(f".//{DS}SignatureValue"))
     key = certificate.public_key()

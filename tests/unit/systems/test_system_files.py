@@ -81,9 +81,9 @@ def test_error_is_reported_with_line_number(
     error = caught.value
     assert error.code in ("MM-SYSTEM-WORD", "MM-SYSTEM-RULE")
     assert allowed in error.ru
-    told = int(error.ru.partition("строка ")[2].partition(":")[0])
-    assert 0 <= line - told <= 4  # a missing keyword is reported at its parent
-    assert f"line {told}" in error.en
+    reported_line = int(error.ru.partition("строка ")[2].partition(":")[0])
+    assert 0 <= line - reported_line <= 4  # a missing keyword is reported at its parent
+    assert f"line {reported_line}" in error.en
 
 
 def test_all_errors_are_reported_together(tmp_path: Path) -> None:
@@ -110,10 +110,10 @@ def test_shipped_file_is_valid_and_named_after_its_system(name: str) -> None:
 
 
 def test_system_limitations_are_reported_with_consequences() -> None:
-    told = [en for _, en in limits_of(shipped("fhir-r4"))]
+    messages = [en for _, en in limits_of(shipped("fhir-r4"))]
     assert (
         "The system does not keep the data types request: they are neither read nor carried, in no direction."
-        in told
+        in messages
     )
-    assert any("is overwritten" in sentence for sentence in told)
+    assert any("is overwritten" in sentence for sentence in messages)
     assert [*limits_of(shipped("emias")), *limits_of(shipped("gosuslugi"))] == []

@@ -203,8 +203,8 @@ async def test_one_of_many_processes_renews() -> None:
         TokenKeeper(issuer.obtain, drawer.load, drawer.save, clock, turns.of(n)) for n in range(1, 5)
     ]
     for renewal in (1, 2, 3):
-        assert {await one.token() for one in processes} == {f"t{renewal}"}
-        assert set(await asyncio.gather(*(one.token() for one in processes))) == {f"t{renewal}"}
+        assert {await process.token() for process in processes} == {f"t{renewal}"}
+        assert set(await asyncio.gather(*(process.token() for process in processes))) == {f"t{renewal}"}
         clock.seconds += 3000
     assert await processes[0].replace("t3") == "t4"
     assert await processes[1].replace("t3") == "t4"  # reuses the token that the other process obtained

@@ -47,10 +47,10 @@ class ShiftingList:
 async def passed(
     source: ShiftingList, size: int, begin: Position | None = None, chase: bool = False
 ) -> list[str]:
-    seen: list[str] = []
+    received: list[str] = []
     async for docs, _, _ in walk(source.fetch, begin or Position(border=None), size, chase=chase):
-        seen += [doc["id"] for doc in docs]
-    return seen
+        received += [doc["id"] for doc in docs]
+    return received
 
 
 @settings(max_examples=400, deadline=None)
@@ -63,13 +63,13 @@ async def passed(
 async def test_all_existing_records_are_returned(stamps, size, between, chase) -> None:
     source = ShiftingList(stamps, now=10, between=between)
     before = set(source.rows)
-    seen = set(await passed(source, size, chase=chase))
-    left = {ref for ref in before - seen if source.rows[ref][1] == 1}
+    listed_refs = set(await passed(source, size, chase=chase))
+    left = {ref for ref in before - listed_refs if source.rows[ref][1] == 1}
     assert not left, "an unchanged record was skipped"
     if chase:
-        assert before <= seen
+        assert before <= listed_refs
     else:  # later changes are left for the next polling cycle
-        assert all(source.rows[ref][0] >= 10 for ref in before - seen)
+        assert all(source.rows[ref][0] >= 10 for ref in before - listed_refs)
 
 
 @settings(max_examples=200, deadline=None)
@@ -81,29 +81,29 @@ async def test_all_existing_records_are_returned(stamps, size, between, chase) -
 )
 async def test_walk_resumes_after_restart(stamps, size, stop, between) -> None:
     source = ShiftingList(stamps, now=10, between=between)
-    before, seen, position = set(source.rows), set(), Position(border=None)
+    before, received, position = set(source.rows), set(), Position(border=None)
     async for docs, after, _ in walk(source.fetch, position, size, chase=True):
-        seen |= {doc["id"] for doc in docs}
+        received |= {doc["id"] for doc in docs}
         position = after
         stop -= 1
         if not stop:
             break
     if not position.done:
-        seen |= set(await passed(source, size, position, chase=True))
-    assert before <= seen
+        received |= set(await passed(source, size, position, chase=True))
+    assert before <= received
 
 
 async def test_changed_row_returning_to_its_position_hides_no_rows() -> None:
     """r002 ends the first page. It changes, then the rows before it change, so it is third again."""
     source = ShiftingList([1] * 5, now=10)
     pages = walk(source.fetch, Position(border=None), 3, chase=True)
-    seen = {doc["id"] for doc in (await anext(pages))[0]}
+    listed_refs = {doc["id"] for doc in (await anext(pages))[0]}
     for ref in ("r002", "r000", "r001"):
         source.touch(ref)
         source.now += 1
     assert [row[1] for row in (await source.fetch(None, 2, 1)).rows] == ["r002"]
-    seen |= {doc["id"] for docs, _, _ in [page async for page in pages] for doc in docs}
-    assert seen == set(source.rows)
+    listed_refs |= {doc["id"] for docs, _, _ in [page async for page in pages] for doc in docs}
+    assert listed_refs == set(source.rows)
 
 
 async def test_short_list_takes_one_request() -> None:
@@ -120,8 +120,8 @@ async def test_server_with_smaller_pages_is_read_completely() -> None:
 
 async def test_page_boundaries_produce_no_duplicates() -> None:
     source = ShiftingList([n // 2 for n in range(40)], now=100)
-    seen = await passed(source, 7)
-    assert len(seen) == len(set(seen)) == 40
+    listed_refs = await passed(source, 7)
+    assert len(listed_refs) == len(set(listed_refs)) == 40
 
 
 async def test_busy_list_does_not_prolong_walk() -> None:

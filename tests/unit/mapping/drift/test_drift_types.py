@@ -17,6 +17,6 @@ def test_allowed_text_in_numeric_field_is_not_drift() -> None:
     doc = {**rule.sample.emias, "doseNumber": "V1"}
     assert look_at_types(rule, Side.EMIAS, profile.shape, doc, places(doc)) == []
     doc = {**rule.sample.emias, "doseNumber": True}
-    assert [one.risk for one in look_at_types(rule, Side.EMIAS, profile.shape, doc, places(doc))] == [
+    assert [finding.risk for finding in look_at_types(rule, Side.EMIAS, profile.shape, doc, places(doc))] == [
         "breaking"
     ]

@@ -44,4 +44,4 @@ def test_large_page_is_counted_proportionally():
     found = Emptyings()
     found.add(1000, 30, now=1000.0)
     assert (found.changed, found.lost) == (900, 27)
-    assert (len(found.recent), sum(one.lost for one in found.recent)) == (100, 3)
+    assert (len(found.recent), sum(change.lost for change in found.recent)) == (100, 3)

@@ -22,15 +22,21 @@ def lost(
     """Change the kind's sample and return (field, path, new path, cleared) for each loss."""
     mapping = MAPPINGS[kind]
     assert mapping.rule.sample is not None
-    former = mapping.rule.sample.shown(side)
-    doc = copy.deepcopy(former)
+    previous = mapping.rule.sample.shown(side)
+    doc = copy.deepcopy(previous)
     change(doc)
-    unknown = frozenset(places(doc)) - frozenset(places(former))
+    unknown = frozenset(places(doc)) - frozenset(places(previous))
     found = losses(
-        mapping.rule, side, mapping.read(side, former).fields, mapping.read(side, doc).fields, former, doc,
-        () if known_places else unknown, unknown,
-    )  # fmt: skip
-    return [(one.field.name, one.at, one.to, one.emptied) for one in found]
+        mapping.rule,
+        side,
+        mapping.read(side, previous).fields,
+        mapping.read(side, doc).fields,
+        previous,
+        doc,
+        () if known_places else unknown,
+        unknown,
+    )
+    return [(loss.field.name, loss.at, loss.to, loss.emptied) for loss in found]
 
 
 def rename(old: str, new: str, value: Any = None) -> Callable[[Doc], None]:
@@ -119,12 +125,12 @@ def test_path_seen_in_other_records_must_match_by_value_and_name(
 ) -> None:
     mapping = MAPPINGS["policy"]
     assert mapping.rule.sample is not None
-    former = mapping.rule.sample.shown(Side.EMIAS)
-    former.pop("validFrom", None)
-    doc = copy.deepcopy(former)
+    previous = mapping.rule.sample.shown(Side.EMIAS)
+    previous.pop("validFrom", None)
+    doc = copy.deepcopy(previous)
     change(doc)
-    known, shown = (mapping.read(Side.EMIAS, one).fields for one in (former, doc))
-    (loss,) = losses(mapping.rule, Side.EMIAS, known, shown, former, doc, (), ())
+    known, current = (mapping.read(Side.EMIAS, version).fields for version in (previous, doc))
+    (loss,) = losses(mapping.rule, Side.EMIAS, known, current, previous, doc, (), ())
     assert (loss.field.name, loss.to) == ("valid_to", to)
 
 

@@ -17,7 +17,7 @@ from medmost.domain import rollout
 
 @pytest.fixture(scope="module")
 def stats() -> ModuleType:
-    """Import SciPy lazily, so that only the process that runs these tests pays for the slow import."""
+    """Import SciPy lazily because the import is slow and only these tests need it."""
     from scipy import stats
 
     return stats

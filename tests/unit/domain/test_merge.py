@@ -45,7 +45,7 @@ def sent(op: Any, **fields: Any) -> Sent:
 
 
 def describe(merged: MergeResult, name: str = "f") -> str:
-    """Return the merge result for one field in the notation of the tables."""
+    """Return the merge result for a field in the notation of the tables."""
     if name in merged.conflicts:
         return "conflict"
     if name in merged.level:
@@ -117,7 +117,7 @@ def test_field_is_written_to_outdated_side(before: str, g: str, e: str, owner: s
 
 @pytest.mark.parametrize("owner", list(Owner))
 @pytest.mark.parametrize(("before", "g", "e", "expected"), [
-    ("open/open", "done", "paused", "E:=done!"),  # finalized on one side, changed on the other
+    ("open/open", "done", "paused", "E:=done!"),  # final value versus concurrent edit
     ("open/open", "paused", "done", "G:=done!"),
     ("done/done", "open", "done", "E:=open"),  # no competing change, so a user may reopen the record
 ])  # fmt: skip
@@ -293,7 +293,7 @@ def test_equivalent_rows_are_in_sync() -> None:
     assert describe(merge(pair, GROWING)) == "level"
 
 
-# ---------------------------------------------------------------- a record on one side only
+# ---------------------------------------------------------------- records without a counterpart
 PLAIN = kind(Field(name="f", owner=Owner.EMIAS))
 TO_G = kind(Field(name="f"), source=E, creates=(G,))
 
@@ -363,7 +363,7 @@ def test_rejection_is_written_back_before_retry() -> None:
     assert E not in merged.writes
 
 
-# ---------------------------------------------------------------- one-way fields, writes, decisions
+# ---------------------------------------------------------------- source rules, writes, decisions
 def test_change_on_receiving_side_is_reverted() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "mine"}, BASE), emias=here(BASE, BASE))
     merged = merge(pair, TO_G)

@@ -108,7 +108,7 @@ def test_sampled_three_fields_match_oracle(bench: cases.Bench) -> None:
             bench.check(chosen, shown, fates, later, source, clinical)
 
 
-# ---------------------------------------------------------------- a record on one side only
+# ---------------------------------------------------------------- records without a counterpart
 NEVER_OR_GONE = ("never", "gone")
 WRITES = (None, "put", "create", "delete")
 BEFORE = (UNSET, "a", "b", None)

@@ -30,27 +30,27 @@ nav:
       - Регистрация: ru/registration.md
       - Ввод в эксплуатацию: ru/going-live.md
       - Архитектура: ru/architecture.md
-      - Правила: ru/rules.md
+      - Правила синхронизации: ru/rules.md
       - Состояния: ru/states.md
       - Соответствие полей: ru/mapping.md
       - Слияние и идентификация пациентов: ru/matching.md
       - Язык таблиц соответствия: ru/mapping-language.md
-      - Своя система: ru/systems.md
+      - Подключение другой медицинской системы: ru/systems.md
       - Документы и РЭМД: ru/documents.md
       - Настройки: ru/configuration.md
       - RabbitMQ и Kafka: ru/brokers.md
       - Команды: ru/commands.md
       - Веб-консоль: ru/console.md
       - Тестовый стенд: ru/stand.md
-      - Подключение гражданином: ru/linking.md
+      - Согласие гражданина и подключение полиса: ru/linking.md
       - Запись к врачу через КУ ФЭР: ru/booking.md
       - Проверка полисов в ФЕРЗЛ: ru/policies.md
       - Статусы заявлений через СМЭВ 3: ru/requests.md
       - ЕСИА и API заявлений на стенде: ru/esia.md
       - Экраны стенда: ru/screens.md
-      - Симуляция: ru/simulation.md
-      - Восстановление: ru/recovery.md
-      - Состояние на PostgreSQL: ru/postgresql.md
+      - Детерминированная симуляция: ru/simulation.md
+      - Устранение неполадок и восстановление: ru/recovery.md
+      - PostgreSQL: ru/postgresql.md
       - Развёртывание: ru/deployment.md
       - Производительность: ru/performance.md
       - Коды ошибок: ru/errors.md
@@ -67,11 +67,11 @@ nav:
       - Registration: en/registration.md
       - Going live: en/going-live.md
       - Architecture: en/architecture.md
-      - Rules: en/rules.md
+      - Synchronization rules: en/rules.md
       - States: en/states.md
       - Field mapping: en/mapping.md
       - Merging and patient matching: en/matching.md
-      - Your own system: en/systems.md
+      - Connecting another clinic system: en/systems.md
       - Documents and РЭМД: en/documents.md
       - The mapping language: en/mapping-language.md
       - Configuration: en/configuration.md
@@ -79,15 +79,15 @@ nav:
       - Commands: en/commands.md
       - Web console: en/console.md
       - Simulator: en/stand.md
-      - Linking by the citizen: en/linking.md
+      - Citizen consent and linking: en/linking.md
       - Booking through FER: en/booking.md
       - Policy validation with FERZL: en/policies.md
       - Request statuses through SMEV 3: en/requests.md
       - ESIA and the order API on the simulator: en/esia.md
       - Simulator screens: en/screens.md
-      - Simulation: en/simulation.md
-      - Recovery: en/recovery.md
-      - State on PostgreSQL: en/postgresql.md
+      - Deterministic simulation testing: en/simulation.md
+      - Troubleshooting and recovery: en/recovery.md
+      - PostgreSQL: en/postgresql.md
       - Deployment: en/deployment.md
       - Performance: en/performance.md
       - Error codes: en/errors.md

@@ -1,1 +1,1 @@
-"""Speaks to a system as its file (`systems/NAME.yaml`) describes it."""
+"""A generic adapter that calls a system according to its definition file (`systems/NAME.yaml`)."""

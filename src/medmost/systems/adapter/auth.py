@@ -1,4 +1,4 @@
-"""How we say who we are to a system that is described by its file. ЕСИА's way is in `gosuslugi/esia.py`."""
+"""Authentication for systems that have a definition file. For ЕСИА, see `gosuslugi/esia.py`."""
 
 from __future__ import annotations
 
@@ -19,12 +19,15 @@ from medmost.systems.http.tokens import Grant
 from medmost.systems.settings import EmiasSettings
 
 UNKNOWN_LIFE = 300.0
-"""Seconds; `expires_in` is only recommended (RFC 6749 §5.1). EMIAS' portal tokens live about five minutes."""
+"""The default token lifetime in seconds.
+
+`expires_in` is only recommended (RFC 6749 §5.1), and EMIAS portal tokens last about five minutes.
+"""
 Obtain = Callable[[], Awaitable[Grant]]
 
 
 def constant_header(login: Login, settings: EmiasSettings) -> dict[str, str]:
-    """The header of a login that needs no call; nothing for the others."""
+    """Return the static authentication header, or an empty dict if the login method has none."""
     if login.by == "basic":
         return {login.header or "Authorization": "Basic " + _basic(settings)}
     if login.by == "fixed token":
@@ -34,15 +37,15 @@ def constant_header(login: Login, settings: EmiasSettings) -> dict[str, str]:
 
 
 def _basic(settings: EmiasSettings) -> str:
-    """Returns name and password as Basic has them. A secret without a name is a key, the name itself."""
+    """Encode the Basic credentials. Without a client ID, the secret is an API key sent as the username."""
     name, password = settings.client_id, settings.client_secret
     return base64.b64encode((f"{name}:{password}" if name else f"{password}:").encode()).decode()
 
 
 def obtain_for(system: SystemFile, http: Http, settings: EmiasSettings) -> Obtain | None:
-    """Returns the function that gets a system its token; None where the constant header is enough.
+    """Return a function that obtains a token, or None if a static header is sufficient.
 
-    A fixed token needs no call, also where the requests themselves hold it as {session}.
+    A fixed token needs no request, even if the request templates include it as {session}.
     """
     if not is_placed(system):
         return obtain_by_call(system.login, http, settings)
@@ -54,20 +57,26 @@ def obtain_for(system: SystemFile, http: Http, settings: EmiasSettings) -> Obtai
 
 
 def is_placed(system: SystemFile) -> bool:
-    """Tells whether the file itself puts the fixed token into requests, as {session}."""
+    """Return whether the request templates include the fixed token as {session}."""
     return system.login.by == "fixed token" and places_session(system)
 
 
 def obtain_by_call(login: Login, http: Http, settings: EmiasSettings) -> Obtain | None:
-    """What gets a token by a call; None for a login that needs none. It raises Fatal MM-SYS-CREDENTIALS."""
+    """Return a function that requests a token, or None if the login method needs no request.
+
+    The function raises Fatal MM-SYS-CREDENTIALS if authentication fails.
+    """
     path = login.at or ""
     secrets = {name: getattr(settings, name) for name in ("client_id", "client_secret", "api_key")}
     form = filled_all(login.form, secrets)
     headers = filled_all(login.headers, {**secrets, "basic": _basic(settings)})
     body: bytes | None
     if login.by == "client credentials":
-        ours = {"client_id": settings.client_id, "client_secret": settings.client_secret}
-        body, content_type = urlencode({"grant_type": "client_credentials", **ours, **form}).encode(), FORM
+        credentials = {"client_id": settings.client_id, "client_secret": settings.client_secret}
+        body, content_type = (
+            urlencode({"grant_type": "client_credentials", **credentials, **form}).encode(),
+            FORM,
+        )
     elif login.by == "smart":
         body, content_type = None, FORM  # each request needs a new assertion
     elif login.by == "session" and form:
@@ -88,7 +97,7 @@ def obtain_by_call(login: Login, http: Http, settings: EmiasSettings) -> Obtain 
         return urlencode({"grant_type": "client_credentials", **signed, **form}).encode()
 
     async def obtain() -> Grant:
-        answer = await http.call(
+        response = await http.call(
             Call(
                 operation="auth",
                 method="POST",
@@ -103,44 +112,44 @@ def obtain_by_call(login: Login, http: Http, settings: EmiasSettings) -> Obtain 
             )
         )
         if login.cookie is not None:
-            return _grant(login, answer, _cookie(login.cookie, answer.headers))
-        place = (login.token if login.by == "session" else "access_token") or ""
-        if place.startswith(HEADER):
-            return _grant(login, answer, answer.headers.get(place.removeprefix(HEADER)))
-        return _grant(login, answer, place_reader(place)(answer.object()))
+            return _grant(login, response, _cookie(login.cookie, response.headers))
+        token_path = (login.token if login.by == "session" else "access_token") or ""
+        if token_path.startswith(HEADER):
+            return _grant(login, response, response.headers.get(token_path.removeprefix(HEADER)))
+        return _grant(login, response, place_reader(token_path)(response.object()))
 
     return obtain
 
 
 def token_header(login: Login) -> str | None:
-    """The header that carries a token as it is; None for the bearer token of Authorization."""
+    """Return the header that contains the raw token, or None for a bearer token in Authorization."""
     if login.cookie is not None:
         return "Cookie"
     return login.header or ("Authorization" if login.scheme is not None else None)
 
 
 def places_session(system: SystemFile) -> bool:
-    """Does the file itself say where requests hold the token, by the name {session}?"""
+    """Return whether the definition uses the {session} placeholder."""
     return b"{session}" in msgspec.json.encode(system)
 
 
 def _cookie(name: str, headers: Mapping[str, str]) -> str | None:
-    """The cookie that an answer sets, as a request returns it."""
-    every = getattr(headers, "getall", None)  # an answer may set several
-    for line in every("Set-Cookie", []) if every is not None else [headers.get("Set-Cookie", "")]:
+    """Return the `name=value` pair of a cookie that a response sets."""
+    get_all = getattr(headers, "getall", None)  # a response may set several cookies
+    for line in get_all("Set-Cookie", []) if get_all is not None else [headers.get("Set-Cookie", "")]:
         pair = line.partition(";")[0].strip()
         if pair.partition("=")[0] == name:
             return str(pair)
     return None
 
 
-def _grant(login: Login, answer: Answer, token: Any) -> Grant:
-    """The token with its life, which only some answers tell."""
-    life = login.seconds if login.by == "session" else "expires_in"
-    seconds = None if life is None else place_reader(life)(answer.object())
+def _grant(login: Login, response: Answer, token: Any) -> Grant:
+    """Return the token and its lifetime, using the default if the response does not specify one."""
+    lifetime_path = login.seconds if login.by == "session" else "expires_in"
+    seconds = None if lifetime_path is None else place_reader(lifetime_path)(response.object())
     value = str(token) if isinstance(token, str | int) else ""
     if not value:
-        raise page_error(answer.side, "the token answer has no token", "в ответе нет токена доступа")
+        raise page_error(response.side, "the token answer has no token", "в ответе нет токена доступа")
     value = f"{login.scheme} {value}" if login.scheme is not None else value
     known = isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0
-    return Grant(value, float(seconds) if known else UNKNOWN_LIFE)  # type: ignore[arg-type]  # `known`: a number
+    return Grant(value, float(seconds) if known else UNKNOWN_LIFE)  # type: ignore[arg-type]  # `known` implies a number

@@ -1,4 +1,4 @@
-"""Failures that an answer with a good status tells in its body, as a system's file describes them."""
+"""Detection of errors in the body of a response that has a success status."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from medmost.systems.adapter.paths import sign_reader
 
 
 class EnvelopeRules:
-    """Reads failures out of answers whose status is good (systems.http.AnswerRules)."""
+    """The rules that detect such errors for one system (see systems.http.AnswerRules)."""
 
     def __init__(self, system: SystemFile) -> None:
-        answer = system.answer
-        self._succeeds = sign_reader(answer.success) if answer.success is not None else None
-        self._fails = sign_reader(answer.failure) if answer.failure is not None else None
+        response_rules = system.answer
+        self._succeeds = sign_reader(response_rules.success) if response_rules.success is not None else None
+        self._fails = sign_reader(response_rules.failure) if response_rules.failure is not None else None
         self._expired = frozenset(map(str, system.login.expired))
         self._errors = system.errors
 
@@ -27,7 +27,9 @@ class EnvelopeRules:
 
 
 def envelope_of(system: SystemFile) -> EnvelopeRules | None:
-    """Returns how answers with a good status tell a failure; None for a system that uses the status."""
-    answer = system.answer
-    speaks = answer.success is not None or answer.failure is not None or system.login.expired
-    return EnvelopeRules(system) if speaks else None
+    """Return the rules for errors in response bodies, or None if the system uses only status codes."""
+    response_rules = system.answer
+    has_rules = (
+        response_rules.success is not None or response_rules.failure is not None or system.login.expired
+    )
+    return EnvelopeRules(system) if has_rules else None

@@ -1,6 +1,6 @@
-"""Sends writes that leave at the same moment in one call, where the system has such calls.
+"""Batching of concurrent writes into one request, for systems that have a bulk API.
 
-Each write keeps its own key, condition and answer, so that whoever sends one need not know of the others.
+Each write has its own idempotency key, precondition and response, so batching is transparent to callers.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from medmost.systems.http.client import Answer, Call, Http
 from medmost.systems.http.limits import PURPOSE
 
 ALONE_SECONDS = 60.0
-"""How long the writes of a kind go alone after a call for many has failed as a whole.
+"""How long to send a kind's writes individually after an entire batch fails.
 
-One of its records may be to blame: that one fails by itself then, and the others get through.
+If one record caused the failure, only its write then fails, and the others succeed.
 """
 
 
-class _Gathered:
-    """Writes of one kind that will leave together."""
+class _Batch:
+    """A batch of writes of one kind."""
 
     def __init__(self) -> None:
         self.writes: list[Any] = []
@@ -34,53 +34,53 @@ class _Gathered:
 
 
 class BulkWrites:
-    """Gathers the writes of one system."""
+    """The write batcher for one system."""
 
     def __init__(self, http: Http, requests: Requests, words: Bulk) -> None:
-        self._http, self._requests, self._words = http, requests, words
-        self._gathered: dict[str, _Gathered] = {}
-        self._alone_until: dict[str, float] = {}
+        self._http, self._requests, self._config = http, requests, words
+        self._batches: dict[str, _Batch] = {}
+        self._paused_until: dict[str, float] = {}
 
     async def write(
         self, kind: str, ref: str | None, values: Values, record: Any, until: float, ok: tuple[int, ...]
     ) -> Answer | None:
-        """Returns the answer to this write, or raises what it means, as a call of its own does.
+        """Return the response to this write, or raise the error that an individual request would raise.
 
-        None where the write has to leave alone: nothing else leaves now, or a call for many has just failed.
-        A write for which a person waits never joins others, nor does a repetition.
+        Return None if the write must be sent individually because no other write is ready or a batch failed
+        recently. Interactive writes and retries are never batched.
         """
-        form = self._words.create if ref is None else self._words.change
-        if form is None or PURPOSE.get() != "sync" or self._goes_alone(kind):
+        template = self._config.create if ref is None else self._config.change
+        if template is None or PURPOSE.get() != "sync" or self._is_batching_paused(kind):
             return None
-        group = self._gathered.get(kind)
-        if group is None:
-            group = self._gathered[kind] = _Gathered()
-            group.answers = asyncio.create_task(self._leave(kind, group))
-        place = len(group.writes)
-        group.writes.append(filled_body(form, {**values, "record": record}))
-        group.until.append(until)
-        if len(group.writes) == self._words.most:
-            del self._gathered[kind]
-        assert group.answers is not None
-        came = await asyncio.shield(group.answers)
-        if came is None:
+        batch = self._batches.get(kind)
+        if batch is None:
+            batch = self._batches[kind] = _Batch()
+            batch.answers = asyncio.create_task(self._send(kind, batch))
+        index = len(batch.writes)
+        batch.writes.append(filled_body(template, {**values, "record": record}))
+        batch.until.append(until)
+        if len(batch.writes) == self._config.most:
+            del self._batches[kind]
+        assert batch.answers is not None
+        result = await asyncio.shield(batch.answers)
+        if result is None:
             return None
-        call, answers = came
-        return self._http.judged(msgspec.structs.replace(call, ok=ok), answers[place])
+        call, responses = result
+        return self._http.judged(msgspec.structs.replace(call, ok=ok), responses[index])
 
-    async def _leave(self, kind: str, group: _Gathered) -> tuple[Call, list[Answer]] | None:
-        """Sends what has gathered by the time that this task begins: all that was ready at that moment."""
-        if self._gathered.get(kind) is group:
-            del self._gathered[kind]
-        if len(group.writes) == 1:
+    async def _send(self, kind: str, batch: _Batch) -> tuple[Call, list[Answer]] | None:
+        """Send the batch, which contains every write that was ready when this task started."""
+        if self._batches.get(kind) is batch:
+            del self._batches[kind]
+        if len(batch.writes) == 1:
             return None
         try:
-            return await self._requests.in_bulk(self._words, kind, group.writes, min(group.until))
+            return await self._requests.in_bulk(self._config, kind, batch.writes, min(batch.until))
         except MedmostError as error:
-            self._alone_until[kind] = self._http.clock.monotonic() + ALONE_SECONDS
+            self._paused_until[kind] = self._http.clock.monotonic() + ALONE_SECONDS
             if isinstance(error, Transient):
                 raise
-            return None  # the call as a whole was refused: none of the writes was done
+            return None  # the entire request was rejected, so no write was applied
 
-    def _goes_alone(self, kind: str) -> bool:
-        return self._http.clock.monotonic() < self._alone_until.get(kind, 0.0)
+    def _is_batching_paused(self, kind: str) -> bool:
+        return self._http.clock.monotonic() < self._paused_until.get(kind, 0.0)

@@ -1,4 +1,4 @@
-"""Makes the calls that a system's file describes."""
+"""HTTP requests built from a system's definition file."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ from medmost.systems.http.limits import Operation
 from medmost.systems.http.urls import query, segment
 
 _ID = re.compile(r"([^/?]+)(?:/_history/[^/?]*)?(?:\?.*)?$")
-"""The id at the end of an address, with or without a version behind it."""
+"""The ID at the end of a URL, optionally followed by a version."""
 NO_CONTENT, HTTP_ERRORS = 204, 400
 HEADER = "header "
-"""Begins a place that is a header of the answer."""
+"""The prefix of a path that refers to a response header."""
 
 
 class Requests:
-    """Addresses, parameters and bodies by the file. `until` is a monotonic moment everywhere."""
+    """A builder of URLs, parameters and bodies. `until` is always a deadline on the monotonic clock."""
 
     def __init__(self, http: Http, system: SystemFile, collections: Mapping[str, str]) -> None:
         self.side: Side = http.side
@@ -43,8 +43,11 @@ class Requests:
         self._records = {
             kind: system.records.replace("{collection}", name) for kind, name in collections.items()
         }
-        self._nothing = (*map(str, system.list.empty),)
-        self._good = (200, *(entry for entry in system.list.empty if isinstance(entry, int) and entry < 600))
+        self._empty_codes = (*map(str, system.list.empty),)
+        self._ok_statuses = (
+            200,
+            *(entry for entry in system.list.empty if isinstance(entry, int) and entry < 600),
+        )
         self._id = place_reader(system.record.id_at)
         skip = system.list.skip
         self._skipped = sign_reader(skip) if skip is not None else None
@@ -52,7 +55,7 @@ class Requests:
         places = (pages.at, pages.total, pages.size, pages.count, pages.more, system.list.clock)
         self._headers = [place for place in places if isinstance(place, str) and place.startswith(HEADER)]
 
-    # ------------------------------------------------------------ about one record
+    # Single records
     async def on_record(
         self,
         operation: Operation,
@@ -66,7 +69,10 @@ class Requests:
         body: Any = None,
         ok: tuple[int, ...] = (200,),
     ) -> Answer:
-        """Makes one request about one record. `method` and `body` hold where the file says nothing else."""
+        """Send a request for one record.
+
+        `method` and `body` are defaults that the definition can override.
+        """
         values = values or {}
         if request.at is not None:
             route = self._route(request.at, kind)
@@ -96,7 +102,7 @@ class Requests:
     async def in_bulk(
         self, words: Bulk, kind: str, writes: list[Any], until: float
     ) -> tuple[Call, list[Answer]]:
-        """Makes one call for many writes. Returns it with what the system answers to each of them."""
+        """Send several writes in one request. Return the request and the response to each write."""
         route = self._route(words.at, kind)
         body = filled_body(words.body, self._known(kind, {"writes": writes}))
         call = Call(
@@ -109,28 +115,28 @@ class Requests:
             content_type=self._system.accepts,
             ok=(200, 207),
         )
-        listed = place_reader(words.answers)((await self._http.call(call)).object())
-        if not isinstance(listed, list) or len(listed) != len(writes):
+        results = place_reader(words.answers)((await self._http.call(call)).object())
+        if not isinstance(results, list) or len(results) != len(writes):
             raise page_error(self.side, "not every write is answered", "ответ есть не на каждую запись")
-        return call, [self._one_of_many(words, one) for one in listed]
+        return call, [self._one_of_many(words, item) for item in results]
 
-    def _one_of_many(self, words: Bulk, shown: Any) -> Answer:
-        """Returns one answer of many as if its write had been sent alone."""
-        status = place_reader(words.status)(shown)
+    def _one_of_many(self, config: Bulk, item: Any) -> Answer:
+        """Convert one item of a bulk response to the response of an individual write."""
+        status = place_reader(config.status)(item)
         if not isinstance(status, int):
-            return Answer(self.side, 500, {}, b"")  # it may have been done: a look will tell
+            return Answer(self.side, 500, {}, b"")  # the outcome is unknown until a read-back
         if status < HTTP_ERRORS:
-            body = place_reader(words.record)(shown)
+            body = place_reader(config.record)(item)
         else:
-            body = shown if words.refusal is None else place_reader(words.refusal)(shown)
+            body = item if config.refusal is None else place_reader(config.refusal)(item)
         return Answer(self.side, status, {}, b"" if body is None else encoded(body))
 
     def record_of(self, kind: str, answer: Answer) -> Any:
-        """Returns the record in an answer, None where it shows none."""
+        """Return the record in a response, or None if it contains none."""
         record = self._system.answer.record
         return answer.object() if record is None else self._reader(kind, record)(answer.object())
 
-    # ------------------------------------------------------------ lists
+    # Lists
     async def search(
         self,
         kind: str,
@@ -143,9 +149,9 @@ class Requests:
         ref: str | None = None,
         path: str | None = None,
     ) -> Answer:
-        """Asks for a list. GET puts what is asked into the address, other methods into the body.
+        """Request a list. GET sends the parameters in the URL, and other methods send them in the body.
 
-        `path`: the whole address, where the system itself has told it.
+        `path` is the complete path and query, if the system provided it.
         """
         route = self._route(at, kind)
         body = None
@@ -156,10 +162,10 @@ class Requests:
                 path += query(filled_all(ask or {}, known))
             else:
                 body = self._encoded(filled_body(ask or {}, known))
-        return await self._ask(method, route, path, until, body, self._system.accepts)
+        return await self._read(method, route, path, until, body, self._system.accepts)
 
     async def find_by_key(self, kind: str, words: FindByKey, natural: Doc, until: float) -> Answer:
-        """Searches by the natural key, which is sent as the file has it for the kind."""
+        """Search by natural key, in the format that the definition specifies for the kind."""
         route = self._route(words.at, kind)
         if kind in words.form:
             return await self.post_form(route, _key_members(words.form[kind], natural), until)
@@ -168,12 +174,12 @@ class Requests:
         key: Any = _key_members(words.fields[kind], natural) if kind in words.fields else natural
         if isinstance(words.body, dict):
             key = filled_body(words.body, self._known(kind, {"key": key}))
-        return await self._ask(words.method, route, route, until, self._encoded(key), self._system.accepts)
+        return await self._read(words.method, route, route, until, self._encoded(key), self._system.accepts)
 
     async def post_form(self, path: str, form: Mapping[str, Any], until: float) -> Answer:
-        return await self._ask("POST", path, path, until, urlencode(form).encode(), FORM)
+        return await self._read("POST", path, path, until, urlencode(form).encode(), FORM)
 
-    async def _ask(
+    async def _read(
         self, method: Method, route: str, path: str, until: float, body: bytes | None, content_type: str
     ) -> Answer:
         call = Call(
@@ -184,37 +190,37 @@ class Requests:
             until=until,
             body=body,
             content_type=content_type,
-            ok=self._good,
+            ok=self._ok_statuses,
         )
         try:
             return await self._http.call(call)
         except Refused as refusal:
-            if refusal.said not in self._nothing:
+            if refusal.said not in self._empty_codes:
                 raise
             return Answer(self.side, NO_CONTENT, {}, b"")
 
     def page_of(self, answer: Answer) -> Doc:
-        """Returns the answer as places read it: with the named headers, and a bare list as `WHOLE`."""
-        found_nothing = answer.status != 200  # `list.empty` has let it pass
+        """Return the response body with the configured headers added. A bare list is stored under `WHOLE`."""
+        found_nothing = answer.status != 200  # the status is listed in `list.empty`
         data = [] if found_nothing else answer.object_or_list()
         return self.with_headers({WHOLE: data} if isinstance(data, list) else data, answer)
 
     def with_headers(self, page: Doc, answer: Answer) -> Doc:
-        """Returns a page with the headers that its system's file names, as places read them."""
+        """Return the page with the headers that the definition refers to added as members."""
         for place in self._headers:
             page = {**page, place: answer.headers.get(place.removeprefix(HEADER))}
         return page
 
     def rows(self, kind: str, page: Doc, items: str, record: str | None) -> list[Any]:
-        """Returns the records of a page. Raises Transient MM-SYS-PAGE where it has no list of them."""
+        """Return the records of a page. Raises Transient MM-SYS-PAGE if it has no record list."""
         found_nothing = page.get(WHOLE) == []
         rows = page.get(WHOLE) if items == WHOLE or found_nothing else self._reader(kind, items)(page)
-        if isinstance(rows, dict):  # rows by their keys, or one row alone
+        if isinstance(rows, dict):  # rows indexed by key, or a single row
             row = rows if record is None else place_reader(record)(rows)
-            alone = isinstance(row, dict) and self._id(row) is not None
-            rows = [rows] if alone else [*rows.values()]
+            is_single = isinstance(row, dict) and self._id(row) is not None
+            rows = [rows] if is_single else [*rows.values()]
         if rows is None and self._system.list.record is not None:
-            return []  # FHIR leaves an empty list out
+            return []  # FHIR omits an empty list
         if not isinstance(rows, list):
             raise page_error(self.side, "the page has no list of records", "на странице нет списка записей")
         if self._skipped is not None:
@@ -222,7 +228,7 @@ class Requests:
         return rows if record is None else [place_reader(record)(row) for row in rows]
 
     def found(self, kind: str, page: Doc, items: str | None) -> list[Any]:
-        """Returns what a search has found: a list, one record alone, or nothing."""
+        """Return the search results as a list, whether the response has many records, one or none."""
         listed = self._system.list
         if items is not None and items != WHOLE:
             record = self._reader(kind, items)(page)
@@ -230,11 +236,11 @@ class Requests:
                 return [record] if record else []
         return self.rows(kind, page, items or listed.items, listed.record)
 
-    # ------------------------------------------------------------ addresses that the system tells
+    # URLs returned by the system
     def within(self, address: Any) -> str:
-        """Returns the path of an address that the system has told.
+        """Return the path of a URL that the system returned.
 
-        Raises Transient where it leads to another host.
+        Raises Transient if it points to another host.
         """
         path = self._http.own_path(address) if isinstance(address, str) else None
         if path is None:
@@ -242,7 +248,7 @@ class Requests:
         return path
 
     def ref_in(self, address: Any) -> str:
-        """Returns the id at the end of an address, such as that of a new record; an id alone is one, too."""
+        """Return the record ID at the end of a URL. A bare ID is also accepted."""
         if isinstance(address, int) or (isinstance(address, str) and "/" not in address and address):
             return str(address)
         found = _ID.search(self.within(address))
@@ -251,7 +257,7 @@ class Requests:
         return unquote(found[1])
 
     def _encoded(self, body: Any) -> bytes:
-        """Returns a body as the system takes it: as JSON, or as a form."""
+        """Encode a body as JSON or as a form, depending on what the system accepts."""
         if self._system.accepts != FORM:
             return encoded(body)
         return urlencode([*_form_fields("", body)]).encode()
@@ -260,7 +266,7 @@ class Requests:
         return at.replace("{records}", self._records[kind]).replace("{collection}", self._names[kind])
 
     def _known(self, kind: str, values: Values) -> Values:
-        """The values with those that every request may name."""
+        """Return `values` together with the placeholders that are available in every request."""
         return {**values, "collection": self._names[kind], "session": SESSION}
 
     def _reader(self, kind: str, place: str) -> Any:
@@ -268,7 +274,7 @@ class Requests:
 
 
 def _form_fields(name: str, value: Any) -> Iterator[tuple[str, str]]:
-    """Yields the fields of a form. Members within others have brackets: `patient[name]`, `services[0]`."""
+    """Yield form fields. Nested members use brackets, as in `patient[name]` and `services[0]`."""
     if isinstance(value, dict | list):
         for key, member in value.items() if isinstance(value, dict) else enumerate(value):
             yield from _form_fields(f"{name}[{key}]" if name else str(key), member)
@@ -277,14 +283,14 @@ def _form_fields(name: str, value: Any) -> Iterator[tuple[str, str]]:
 
 
 def _filled_path(route: str, values: Values) -> str:
-    """An address with its names filled in; ids are opaque and may hold anything."""
+    """Substitute the placeholders in a route. IDs are opaque, so they are escaped."""
     for name in names_in(route):
         route = route.replace(f"{{{name}}}", segment(str(values.get(name, ""))))
     return route
 
 
 def _key_members(members: Mapping[str, str], natural: Doc) -> dict[str, Any]:
-    """The members of a key whose places the record shows."""
+    """Return the search key members for which the record has values."""
     values = {name: place_reader(name)(natural) for text in members.values() for name in names_in(text)}
     filled: dict[str, Any] = filled_body(dict(members), values)
     return filled

@@ -1,7 +1,7 @@
-"""Makes one value of several members of a record, and takes it apart again.
+"""Composite values that are built from several members of a record and split again for writes.
 
-Some systems keep the day and the hour of a visit apart, or tell its status by several members. Such a value
-stands under `medmost`, as the numbers of `NamedRecords` do.
+Some systems store the date and time of a visit separately, or encode its status in several members. The
+composite value is added under `medmost`, like the numbers of `NamedRecords`.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ class MadeMembers:
         self.names = (*self._times, *self._signs)
 
     def shown(self, doc: Doc) -> Iterator[tuple[str, str]]:
-        """Yields the names and values that a document shows."""
-        for name, word in self._times.items():
-            if moment := _joined(word, doc):
+        """Yield the name and value of each composite field in a document."""
+        for name, config in self._times.items():
+            if moment := _join_time(config, doc):
                 yield name, moment
         for name, signs in self._signs.items():
             value = next((value for value, sign in signs.items() if sign_reader(sign)(doc)), None)
@@ -33,12 +33,12 @@ class MadeMembers:
                 yield name, value
 
     def put(self, doc: Doc, name: str, value: str | None) -> None:
-        """Writes a value into the members that it is made of.
+        """Write a composite value to its underlying members.
 
-        Raises Refused for a status that the system shows by a member nobody can write, such as a time.
+        Raises Refused if the system derives the status from a read-only member, such as a timestamp.
         """
         if name in self._times:
-            _divide(self._times[name], doc, value)
+            _split_time(self._times[name], doc, value)
         elif name in self._signs and value is not None:
             sign = self._signs[name].get(value)
             if not isinstance(sign, Mapping):
@@ -47,24 +47,24 @@ class MadeMembers:
             _set(doc, sign)
 
 
-def _joined(word: DividedTime, doc: Doc) -> str:
-    """Returns day and hour as one text. An hour before ten may lack its zero."""
-    day, hour = (place_reader(place)(doc) for place in (word.date, word.time))
+def _join_time(config: DividedTime, doc: Doc) -> str:
+    """Join the date and time into one string, adding a leading zero to the hour if needed."""
+    day, hour = (place_reader(path)(doc) for path in (config.date, config.time))
     if not isinstance(day, str) or not isinstance(hour, str):
         return day if isinstance(day, str) else ""
     return f"{day} {'0' if hour[1:2] == ':' else ''}{hour}".strip()
 
 
-def _divide(word: DividedTime, doc: Doc, value: str | None) -> None:
+def _split_time(config: DividedTime, doc: Doc, value: str | None) -> None:
     day, _, hour = (value or "").replace("T", " ", 1).partition(" ")
-    for place, part in ((word.date, day), (word.time, hour)):
+    for path, part in ((config.date, day), (config.time, hour)):
         if part:
-            path_writer.put(doc, keys_at(place), part)
+            path_writer.put(doc, keys_at(path), part)
         else:
-            path_writer.drop(doc, keys_at(place))
+            path_writer.drop(doc, keys_at(path))
 
 
 def _set(doc: Doc, sign: Sign) -> None:
     values: Mapping[str, Any] = sign if isinstance(sign, Mapping) else {}
-    for place, value in values.items():
-        path_writer.put(doc, keys_at(place), value[0] if isinstance(value, tuple) else value)
+    for path, value in values.items():
+        path_writer.put(doc, keys_at(path), value[0] if isinstance(value, tuple) else value)

@@ -1,4 +1,4 @@
-"""A system that no file can describe: a class of the deployment speaks to it."""
+"""Support for custom connector classes, for systems that a definition file cannot describe."""
 
 from __future__ import annotations
 
@@ -12,24 +12,26 @@ from medmost.systems.settings import SystemSettings
 
 
 def find_class(place: str) -> Any:
-    """Returns the class at `package.module:Class`.
+    """Import the class `package.module:Class`.
 
-    Raises Fatal MM-SYSTEM-RULE where there is none that fits.
+    Raises Fatal MM-SYSTEM-RULE if it does not exist or does not implement `System`.
     """
     module, _, name = place.partition(":")
     try:
-        found = getattr(import_module(module), name)
+        connector_class = getattr(import_module(module), name)
     except (ImportError, AttributeError, ValueError) as error:
         ru, en = f"класс {place} не найден ({error})", f"there is no class {place} ({error})"
         raise Fatal("MM-SYSTEM-RULE", ru, en) from None
-    wanted = [method for method in vars(System) if not method.startswith("_")]
-    if missing := ", ".join(method for method in wanted if not callable(getattr(found, method, None))):
+    required = [method for method in vars(System) if not method.startswith("_")]
+    if missing := ", ".join(
+        method for method in required if not callable(getattr(connector_class, method, None))
+    ):
         ru, en = f"в классе {place} нет методов {missing}", f"the class {place} lacks the methods {missing}"
         raise Fatal("MM-SYSTEM-RULE", ru, en)
-    return found
+    return connector_class
 
 
 def connect_by_class(place: str, settings: SystemSettings, clock: Clock) -> System:
-    """Returns the system that the class makes of the side's settings and a clock."""
+    """Instantiate the connector class with the side's settings and a clock."""
     system: System = find_class(place)(settings, clock)
     return system

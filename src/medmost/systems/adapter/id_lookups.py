@@ -1,7 +1,7 @@
-"""Shows what records name by the ids of a system.
+"""Translation between a system's record IDs and the numbers that the mappings use.
 
-An appointment says `patient_id: 82`, our kinds know a policy number. Each record gets the member `medmost`
-with the number that the named record shows; a write gets the id that belongs to its number.
+For example, an appointment has `patient_id: 82`, but the mapping needs a policy number. On a read, the
+referenced record's number is added under `medmost`. On a write, the number is replaced with the ID.
 """
 
 from __future__ import annotations
@@ -21,27 +21,27 @@ from medmost.systems.contract import Page
 from medmost.systems.error_mapping import Complaint, refused
 
 REMEMBERED = 3600.0
-"""Seconds for which a number counts that a record was seen with. A write looks at the record all the same."""
+"""The cache lifetime of a number, in seconds. A write always verifies the number."""
 BETWEEN_LISTS = 60.0
-"""Seconds between two readings of a whole collection for a number that no record has."""
+"""The minimum interval, in seconds, between full scans of a collection for an unknown number."""
 
 ListAll = Callable[[str], AsyncIterator[Page]]
-"""Lists every record of a collection."""
+"""A function that lists every record in a collection."""
 ReadRecord = Callable[[str, str, float], Awaitable[Doc | None]]
-"""Reads the record of a collection by its id until a moment; None where there is none."""
+"""A function that reads a record by collection and ID before a deadline. It returns None if there is none."""
 
 
-class _Known:
-    """What was seen of the records that one word names."""
+class _NumberCache:
+    """The cache for one reference definition."""
 
     def __init__(self) -> None:
-        self.numbers: dict[str, tuple[str | None, float]] = {}  # id -> number, and when it was seen
-        self.listed: float | None = None  # when all of them were read
+        self.numbers: dict[str, tuple[str | None, float]] = {}  # ID -> number and time cached
+        self.listed: float | None = None  # the time of the last full scan
         self.listing = asyncio.Lock()
 
 
 class NamedRecords:
-    """`words`: the name under `medmost` -> where the id stands, and whose it is."""
+    """A resolver for references by ID. `words` maps each name under `medmost` to its definition."""
 
     def __init__(
         self,
@@ -53,103 +53,103 @@ class NamedRecords:
         now: Callable[[], float],
         made: MadeMembers,
     ) -> None:
-        """`now` is monotonic. `made`: what else stands under `medmost`."""
+        """Initialize the resolver. `now` is monotonic. `made` provides the composite fields."""
         self.kept = bool(words or made.names)
-        self._made = made
-        self._requests, self._words, self._form = requests, words, form
+        self._composites = made
+        self._requests, self._configs, self._form = requests, words, form
         self._list_all, self._read, self._now = list_all, read, now
-        self._known = {name: _Known() for name in words}
+        self._known = {name: _NumberCache() for name in words}
 
     async def shown(self, docs: list[Any], until: float) -> list[Any]:
-        """Puts the numbers of the named records into the documents and returns them."""
-        for name, word in self._words.items():
-            reader = place_reader(word.id)
+        """Add the numbers of the referenced records to the documents, and return the documents."""
+        for name, config in self._configs.items():
+            reader = place_reader(config.id)
             refs = [self._ref(reader(doc)) if isinstance(doc, dict) else None for doc in docs]
-            wanted = sorted({ref for ref in refs if ref is not None})
-            found = await asyncio.gather(*(self._number(name, ref, until) for ref in wanted))
-            numbers = dict(zip(wanted, found, strict=True))
+            unique_refs = sorted({ref for ref in refs if ref is not None})
+            resolved = await asyncio.gather(*(self._number(name, ref, until) for ref in unique_refs))
+            numbers = dict(zip(unique_refs, resolved, strict=True))
             for doc, ref in zip(docs, refs, strict=True):
                 if ref is not None and numbers[ref] is not None:
                     doc[ADDED] = {**doc.get(ADDED, {}), name: numbers[ref]}
-        for doc in docs if self._made.names else ():
-            if isinstance(doc, dict) and (members := dict(self._made.shown(doc))):
+        for doc in docs if self._composites.names else ():
+            if isinstance(doc, dict) and (members := dict(self._composites.shown(doc))):
                 doc[ADDED] = {**doc.get(ADDED, {}), **members}
         return docs
 
     async def written(self, doc: Doc, base: Doc | None, until: float) -> Doc:
-        """Returns a copy of the document that names each record by its id.
+        """Return a copy of the document with each number replaced by the record's ID.
 
-        One that is named as in `base`, the document that `doc` was written onto, stays as it is. Raises
-        Refused `unknown_parent` where the system has no record of that number.
+        A reference that is the same in `base`, the document that `doc` was derived from, is left unchanged.
+        Raises Refused `unknown_parent` if the system has no record with that number.
         """
-        added, former = doc.get(ADDED) or {}, (base or {}).get(ADDED) or {}
+        added, previous = doc.get(ADDED) or {}, (base or {}).get(ADDED) or {}
         copy = {name: value for name, value in doc.items() if name != ADDED}
-        for name, word in self._words.items():
+        for name, config in self._configs.items():
             number = added.get(name)
-            if number == former.get(name):
+            if number == previous.get(name):
                 continue
-            keys = keys_at(word.writes or word.id)
+            keys = keys_at(config.writes or config.id)
             if number is None:
                 path_writer.drop(copy, keys)
                 continue
             ref = await self._find(name, str(number), until)
             if ref is None:
-                reason = f"{word.of}: нет записи с таким номером"
+                reason = f"{config.of}: нет записи с таким номером"
                 raise refused(
                     self._requests.side, Complaint("unknown_record", reason, name, "unknown_parent")
                 )
             path_writer.put(copy, keys, self._form.id_value(ref))
-        for name in self._made.names:
-            if added.get(name) != former.get(name):
-                self._made.put(copy, name, added.get(name))
+        for name in self._composites.names:
+            if added.get(name) != previous.get(name):
+                self._composites.put(copy, name, added.get(name))
         return copy
 
-    def _ref(self, shown: Any) -> str | None:
-        """Returns the id that a place shows: by itself, or at the end of an address."""
-        return self._requests.ref_in(shown) if isinstance(shown, str | int) and shown != "" else None
+    def _ref(self, value: Any) -> str | None:
+        """Return the ID from a value that is either an ID or a URL that ends with one."""
+        return self._requests.ref_in(value) if isinstance(value, str | int) and value != "" else None
 
     async def _number(self, name: str, ref: str, until: float) -> str | None:
-        number, seen = self._known[name].numbers.get(ref, (None, None))
-        if seen is not None and self._now() - seen < REMEMBERED:
+        number, cached_at = self._known[name].numbers.get(ref, (None, None))
+        if cached_at is not None and self._now() - cached_at < REMEMBERED:
             return number
-        return await self._look(name, ref, until)
+        return await self._fetch_number(name, ref, until)
 
-    async def _look(self, name: str, ref: str, until: float) -> str | None:
-        """Returns the number that a record shows now."""
-        return self._remember(name, ref, await self._read(self._words[name].of, ref, until))
+    async def _fetch_number(self, name: str, ref: str, until: float) -> str | None:
+        """Fetch a record and return its current number."""
+        return self._cache_number(name, ref, await self._read(self._configs[name].of, ref, until))
 
     async def _find(self, name: str, number: str, until: float) -> str | None:
-        """Returns the id of the record that shows a number, as it is now.
+        """Return the ID of the record that currently has this number.
 
-        Not every system has a search that takes a number, so all its records are read, once in a while.
+        Not every system can search by number, so a cache miss triggers a rate-limited full scan.
         """
         known = self._known[name]
         if (ref := await self._find_known(name, number, until)) is not None:
             return ref
-        async with known.listing:  # whoever waits here finds the collection read
+        async with known.listing:  # concurrent callers share one scan
             if known.listed is None or self._now() - known.listed >= BETWEEN_LISTS:
-                async for page in self._list_all(self._words[name].of):
-                    self.seen(self._words[name].of, page.observations)
+                async for page in self._list_all(self._configs[name].of):
+                    self.seen(self._configs[name].of, page.observations)
                 known.listed = self._now()
         return await self._find_known(name, number, until)
 
     async def _find_known(self, name: str, number: str, until: float) -> str | None:
-        """Does the same among the records seen so far. Each is read again: its number may be another now."""
-        for ref in [ref for ref, (shown, _) in self._known[name].numbers.items() if shown == number]:
-            if await self._look(name, ref, until) == number:
+        """Search the cache for a number. Each match is fetched again because its number may have changed."""
+        for ref in [ref for ref, (cached, _) in self._known[name].numbers.items() if cached == number]:
+            if await self._fetch_number(name, ref, until) == number:
                 return ref
         return None
 
     def seen(self, collection: str, observations: Iterable[Observation]) -> None:
-        """Remembers the numbers of records that a list has shown whole."""
-        for name, word in self._words.items():
-            if word.of == collection:
-                for one in observations:
-                    if not one.known:
-                        self._remember(name, one.ref, one.doc)
+        """Cache the numbers of the records that a list returned in full."""
+        for name, config in self._configs.items():
+            if config.of == collection:
+                for observation in observations:
+                    if not observation.known:
+                        self._cache_number(name, observation.ref, observation.doc)
 
-    def _remember(self, name: str, ref: str, doc: Doc | None) -> str | None:
-        shown = place_reader(self._words[name].shows)(doc)
-        number = str(shown) if isinstance(shown, str | int) and shown != "" else None
+    def _cache_number(self, name: str, ref: str, doc: Doc | None) -> str | None:
+        value = place_reader(self._configs[name].shows)(doc)
+        number = str(value) if isinstance(value, str | int) and value != "" else None
         self._known[name].numbers[ref] = number, self._now()
         return number

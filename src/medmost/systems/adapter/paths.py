@@ -1,4 +1,4 @@
-"""Reading at the places that a system's file names, and signs: what an answer shows where something holds."""
+"""Evaluation of the paths and conditions in a system definition."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ from medmost.domain.values.path_writer import Keys
 
 Value = str | int | bool
 Values = Mapping[str, Value | tuple[Value, ...]]
-"""Place -> what stands there, or one of several things that may stand there."""
+"""A map from a path to its expected value, or to a tuple of alternatives."""
 ReaderAt = Callable[[str], Callable[[Any], Any]]
-"""Makes a function that reads a place, as `place_reader` does."""
+"""A factory for path readers, such as `place_reader`."""
 
 
 @cache
 def keys_at(place: str) -> Keys:
-    """The keys of a place that was checked when its file was loaded."""
+    """Return the keys of a path that was validated when its file was loaded."""
     return path_writer.keys_of(paths.parse(place) or ())
 
 
 @cache
 def place_reader(place: str) -> Callable[[Any], Any]:
-    """Returns a function that reads the place of a document, None where the document does not show it."""
+    """Return a function that reads a path from a document, or returns None if it is missing."""
     keys = keys_at(place)
     if len(keys) == 1 and isinstance(keys[0], str):
         name = keys[0]
@@ -35,19 +35,19 @@ def place_reader(place: str) -> Callable[[Any], Any]:
 
     def read(doc: Any) -> Any:
         value = path_writer.value_at(doc, keys)
-        return _under_names_with_points(doc, names) if value is None else value
+        return _read_dotted_keys(doc, names) if value is None else value
 
     return read
 
 
-def _under_names_with_points(doc: Any, names: tuple[str, ...]) -> Any:
-    """Reads a place where the system's own names hold points, such as `odata.error` and `@odata.nextLink`."""
+def _read_dotted_keys(doc: Any, names: tuple[str, ...]) -> Any:
+    """Read a path whose keys may contain dots, such as `odata.error` and `@odata.nextLink`."""
     if not names:
         return doc
     if not isinstance(doc, dict):
         return None
     found = (
-        _under_names_with_points(doc[name], names[end:])
+        _read_dotted_keys(doc[name], names[end:])
         for end in range(len(names), 0, -1)
         if (name := ".".join(names[:end])) in doc
     )
@@ -55,7 +55,7 @@ def _under_names_with_points(doc: Any, names: tuple[str, ...]) -> Any:
 
 
 def holds(doc: Any, values: Values, reader_at: ReaderAt = place_reader) -> bool:
-    """Does the document show all these values at their places?"""
+    """Return whether the document has all of the expected values."""
     return all(
         reader_at(place)(doc) in (value if isinstance(value, tuple) else (value,))
         for place, value in values.items()
@@ -63,5 +63,5 @@ def holds(doc: Any, values: Values, reader_at: ReaderAt = place_reader) -> bool:
 
 
 def sign_reader(sign: str | Values, reader_at: ReaderAt = place_reader) -> Callable[[Any], Any]:
-    """Returns a function that is true where a document shows a sign: something at a place, or values."""
+    """Return a predicate for a condition, which is either a non-empty path or a set of expected values."""
     return reader_at(sign) if isinstance(sign, str) else lambda doc: holds(doc, sign, reader_at)

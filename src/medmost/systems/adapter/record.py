@@ -1,4 +1,4 @@
-"""What a system itself writes about its records, read and written as its file describes it."""
+"""Reading and writing of record metadata according to a system's definition."""
 
 from __future__ import annotations
 
@@ -16,21 +16,21 @@ from medmost.systems.error_mapping import page_error
 _MICROSECOND = timedelta(microseconds=1)
 LONGEST_AUTHOR = 200
 ADDED = "medmost"
-"""The member under which medmost shows what it adds to a record (`NamedRecords`). No system sees it."""
+"""The member that contains the values medmost adds to a record (`NamedRecords`). It is never sent."""
 LAST_VERSION = 2**53 - 1
-"""Of a deleted record whose system tells no version: no later one takes it back."""
+"""The version of a deletion that has none. No later version can supersede it."""
 
 
 def own_members(record: Record) -> frozenset[str]:
-    """Returns the members of a document that hold nothing but what the system itself writes."""
-    keys = [keys_at(place)[0] for place in own_places(record)]
+    """Return the top-level members that contain system metadata."""
+    keys = [keys_at(path)[0] for path in own_places(record)]
     return frozenset(key for key in keys if isinstance(key, str))
 
 
 def own_places(record: Record) -> frozenset[str]:
-    """Returns the places that the system itself writes: no field of a kind lies there.
+    """Return the paths of the system's metadata, which cannot be mapped to fields.
 
-    A status that says among other things that a record is deleted is none of them.
+    A status field is not metadata, even if one of its values marks the record as deleted.
     """
     places = (
         record.id_at,
@@ -39,27 +39,27 @@ def own_places(record: Record) -> frozenset[str]:
         record.changed.at,
         record.changed.by,
         record.origin,
-        _flag(record),
+        _deleted_flag(record),
     )
-    return frozenset(place for place in places if place is not None)
+    return frozenset(path for path in places if path is not None)
 
 
-def _flag(record: Record) -> str | None:
+def _deleted_flag(record: Record) -> str | None:
     return record.deleted if isinstance(record.deleted, str) else None
 
 
 Row = tuple[Any, str, int, Observation | None]
-"""A row of a list: when the record was changed, its id, its version and the record itself.
+"""A list row: the modification time, ID, version and record.
 
-None stands for a record that the state holds in this version. Its time is left as the system writes it.
+The record is None if this version is already stored. The time is in the system's format.
 """
 
 
 class RecordForm:
-    """Turns a system's rows into observations, and documents into what a write carries."""
+    """A converter from rows to observations and from documents to request bodies."""
 
     def __init__(self, side: Side, record: Record, reader_at: ReaderAt = place_reader) -> None:
-        """`reader_at`: for rows that are no documents (`adapter.heads`)."""
+        """Initialize the converter. `reader_at` supports rows that are not dicts (`record_headers`)."""
         self._side = side
         self._record = record
         self.time = time_form(record.changed.form, record.changed.zone)
@@ -71,26 +71,27 @@ class RecordForm:
         self._origin = place_reader(record.origin) if record.origin is not None else _nothing
         self._deleted = sign_reader(record.deleted, reader_at) if record.deleted is not None else _nothing
         tag = record.version.tag or (record.version.at if self._by_time else None)
-        self.tagged = tag is not None  # is a condition written with what only the document shows?
+        self.tagged = tag is not None  # preconditions need a value from the document
         self._tag = place_reader(tag) if tag is not None else _nothing
         own: dict[OwnWord, str | None] = {
             "id": record.id_at,
             "version": record.version.at,
             "origin": record.origin,
         }
-        never = {record.changed.at, record.changed.by, _flag(record), record.version.tag, ADDED}
-        sent = {place for word, place in own.items() if word in record.sent}
+        never = {record.changed.at, record.changed.by, _deleted_flag(record), record.version.tag, ADDED}
+        sent = {path for name, path in own.items() if name in record.sent}
         in_change = (never | {*own.values()}) - sent
-        self._never_created = _divided({*never, *own.values()})
-        self._never_changed = _divided(in_change)
+        self._never_created = _split_paths({*never, *own.values()})
+        self._never_changed = _split_paths(in_change)
         self._in_each_change = frozenset(
-            member_of(place) for word, place in own.items() if place and word in record.sent
+            member_of(path) for name, path in own.items() if path and name in record.sent
         )
 
     def head(self, row: Any) -> Row:
-        """Returns what a row says of its record, without the record.
+        """Return a row's metadata without the record.
 
-        Raises Transient MM-SYS-PAGE for a row without id or version: it could not be kept as invalid.
+        Raises Transient MM-SYS-PAGE if the ID or version is missing, because such a row cannot even be stored
+        as invalid.
         """
         ref, version = self._ref(row), self.version(self._version(row))
         if ref.__class__ is int:
@@ -102,7 +103,7 @@ class RecordForm:
         return self._stamp(row), ref, version, None
 
     def observation(self, kind: str, row: Any) -> Observation:
-        """Returns the record that a row shows. Raises Transient MM-SYS-PAGE as `head` does."""
+        """Convert a row to an observation. Raises Transient MM-SYS-PAGE as `head` does."""
         if row.__class__ is not dict:
             raise page_error(self._side, "an item is not an object", "элемент списка не является записью")
         changed, ref, version, _ = self.head(row)
@@ -119,42 +120,39 @@ class RecordForm:
         )
 
     def observation_if_whole(self, kind: str, record: Any) -> Observation | None:
-        """The record that a webhook brought; None where it brought none that counts."""
+        """Convert a payload to an observation, or return None if it is not a valid record."""
         try:
             return self.observation(kind, record)
-        except Transient:  # a message is only a hint: what is not a record is read instead
+        except Transient:  # the payload is only a hint, so the record is fetched instead
             return None
 
     def ref_of(self, row: Any) -> str | None:
-        """The id that a row shows, whatever else it lacks."""
+        """Return a row's ID, even if the row is otherwise incomplete."""
         ref = self._ref(row)
         return str(ref) if isinstance(ref, str | int) and ref != "" else None
 
     def version_in(self, row: Any) -> int | None:
-        """The version that a row shows, whatever else it lacks."""
+        """Return a row's version, even if the row is otherwise incomplete."""
         return self.version(self._version(row))
 
     def next_version(self, version: int) -> int | None:
-        """The version that one more change makes; None where versions are times."""
+        """Return the version after one more update, or None if versions are timestamps."""
         return None if self._by_time else version + 1
 
     def is_deleted(self, row: Any) -> bool:
         return bool(self._deleted(row))
 
     def stamp(self, row: Any) -> datetime | None:
-        """When a row says that its record was changed."""
+        """Return a row's modification time."""
         return self.moment(self._stamp(row))
 
     def _author_of(self, row: Any) -> str:
-        """Returns who has changed the record, as its row says; nothing where it names nobody."""
+        """Return the author of the last change, or an empty string if the row has none."""
         author = self._author(row) if self._author is not None else None
         return author[:LONGEST_AUTHOR] if isinstance(author, str) else ""
 
     def gone(self, kind: str, ref: str, row: Any) -> Observation:
-        """A deleted record of which only a short row is left.
-
-        Without a version there it is the last one for good.
-        """
+        """Return a tombstone for a summary row. If the row has no version, the deletion is permanent."""
         version = self.version_in(row)
         version = LAST_VERSION if version is None else version
         return Observation(
@@ -162,12 +160,12 @@ class RecordForm:
         )
 
     def id_value(self, ref: str | None) -> str | int | None:
-        """An id as the body of a request carries it."""
+        """Convert an ID to the type that request bodies use."""
         as_text = isinstance(self._record.id, str) or self._record.id.form == "text"
         return ref if as_text or ref is None or not ref.isdigit() else int(ref)
 
     def version(self, value: Any) -> int | None:
-        """A version as the whole number that orders it; None for what is none."""
+        """Convert a version to an integer for ordering, or return None if it is invalid."""
         if self._by_time:
             at = self.moment(value)
             return None if at is None else (at - BEGINNING) // _MICROSECOND
@@ -178,21 +176,21 @@ class RecordForm:
         return None
 
     def conditions(self, doc: Doc | None, expected: int) -> tuple[Any, Any]:
-        """What a write may name of the version it goes against: version and tag in the system's form."""
+        """Return the version and tag for a conditional write, in the system's format."""
         if not self.tagged:
             return expected, None
         tag = self._tag(doc)
         return (self._version(doc) if self._by_time else expected), tag
 
     def created(self, doc: Doc, origin: str | None) -> Doc:
-        """What a create carries: the document without the system's own words, with our mark."""
+        """Return the body of a create: the document without metadata, plus the origin ID."""
         body = _without(doc, self._never_created)
         if origin is not None and self._record.origin is not None:
             path_writer.put(body, keys_at(self._record.origin), origin)
         return body
 
     def changed(self, doc: Doc, ref: str, expected: int) -> Doc:
-        """What a change carries: the document with those own words only that the system wants to see."""
+        """Return the body of an update: the document with only the metadata that the system requires."""
         body = _without(doc, self._never_changed)
         if not self._record.sent:
             return body
@@ -203,25 +201,25 @@ class RecordForm:
         return body
 
     def changed_members(self, body: Doc, base: Doc) -> Doc:
-        """What a change carries that holds only what has changed since `base`; a member that is gone is null.
+        """Return a partial update with the members that differ from `base`. A removed member is null.
 
-        A section goes whole, with null for what it has lost:
-        so it counts whether the system merges or replaces it.
+        A changed section is sent in full, with null for its removed members, so the result is the same
+        whether the system merges or replaces it.
         """
         before = _without(base, self._never_changed)
-        kept = {
+        included = {
             name: value
             for name, value in body.items()
             if name in self._in_each_change or value != before.get(name)
         }
         sent: Doc = _with_nulls(
-            kept, {name: value for name, value in before.items() if name in kept or name not in body}
+            included, {name: value for name, value in before.items() if name in included or name not in body}
         )
         return sent
 
     def moment(self, value: Any) -> datetime | None:
-        """A moment that the system has written; None for what is none."""
-        if value is None or value.__class__ is datetime:  # it was read before
+        """Parse a timestamp in the system's format, or return None if it is invalid."""
+        if value is None or value.__class__ is datetime:  # missing or already parsed
             return value
         try:
             return self.time.read(value)
@@ -229,30 +227,30 @@ class RecordForm:
             ValueError,
             TypeError,
             OverflowError,
-        ):  # a record counts without its stamp; a list tells by itself
+        ):  # a record is valid without a timestamp, and lists check for it separately
             return None
 
 
-def member_of(place: str) -> str:
-    """The member of a document that a place lies in."""
-    key = keys_at(place)[0]
+def member_of(path: str) -> str:
+    """Return the top-level member that contains a path."""
+    key = keys_at(path)[0]
     return key if isinstance(key, str) else key[0]
 
 
-class _Places(NamedTuple):
-    """Members of a document by name, and places deeper in it."""
+class _Paths(NamedTuple):
+    """A set of paths, split into top-level names and nested paths."""
 
     names: frozenset[str]
     deeper: tuple[path_writer.Keys, ...]
 
 
-def _divided(places: set[str | None]) -> _Places:
-    keys = [keys_at(place) for place in places if place is not None]
+def _split_paths(places: set[str | None]) -> _Paths:
+    keys = [keys_at(path) for path in places if path is not None]
     names = frozenset(key[0] for key in keys if len(key) == 1 and isinstance(key[0], str))
-    return _Places(names, tuple(key for key in keys if key[0] not in names))
+    return _Paths(names, tuple(key for key in keys if key[0] not in names))
 
 
-def _without(doc: Doc, places: _Places) -> Doc:
+def _without(doc: Doc, places: _Paths) -> Doc:
     body = dict(doc)
     for name in places.names:
         body.pop(name, None)
@@ -283,8 +281,8 @@ def with_retained_cleared(stored: Doc, base: Doc, sent: Doc) -> Doc:
 def _with_nulls(value: Any, before: Any) -> Any:
     if not isinstance(value, dict) or not isinstance(before, dict):
         return value
-    gone = {name: None for name in before if name not in value}
-    return {name: _with_nulls(member, before.get(name)) for name, member in value.items()} | gone
+    removed = {name: None for name in before if name not in value}
+    return {name: _with_nulls(member, before.get(name)) for name, member in value.items()} | removed
 
 
 def _nothing(_doc: Any) -> None:

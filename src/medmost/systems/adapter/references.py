@@ -1,7 +1,7 @@
-"""References between FHIR resources: records say `Patient/17`, our kinds know a policy number.
+"""Translation between FHIR references, such as `Patient/17`, and identifiers, such as a policy number.
 
-What a record refers to is shown with the identifier and the type of the target, so that the kinds read
-records of others as they are. What we write gets the reference that belongs to its identifier.
+On a read, each reference gets the type and identifier of its target, so the mappings can read records created
+by other clients. On a write, each identifier gets the matching reference.
 """
 
 from __future__ import annotations
@@ -14,53 +14,53 @@ from medmost.systems.adapter.calls import Requests
 from medmost.systems.adapter.definition.language import Reference
 
 AT_ONCE = 50
-"""Targets a call: more than this many rows some servers do not give."""
+"""The number of targets per request. Some servers do not return more rows than this."""
 
 
 class References:
-    """`words`: resource -> the system of the identifier that our kinds use, and what else they read."""
+    """A FHIR reference resolver. `words` maps each resource to its identifier system and extra members."""
 
     def __init__(self, requests: Requests, words: Mapping[str, str | Reference], records: str) -> None:
         self.kept = bool(words)
         self._requests = requests
         self._identifiers = {
-            name: word if isinstance(word, str) else word.identifier for name, word in words.items()
+            name: config if isinstance(config, str) else config.identifier for name, config in words.items()
         }
-        self._members = {name: word.shows for name, word in words.items() if not isinstance(word, str)}
+        self._members = {name: config.shows for name, config in words.items() if not isinstance(config, str)}
         self._records = records
 
     async def shown(self, docs: list[Any], until: float) -> list[Any]:
-        """Puts identifier and type into each reference of the documents and returns them.
+        """Add the type and identifier to each reference in the documents, and return the documents.
 
-        Nothing is remembered between calls: a number may change.
+        Results are not cached between calls because an identifier may change.
         """
         if not self.kept:
             return docs
-        wanted: dict[str, set[str]] = {}
+        refs_by_resource: dict[str, set[str]] = {}
         for _, resource, ref in self._references(docs):
-            wanted.setdefault(resource, set()).add(ref)
+            refs_by_resource.setdefault(resource, set()).add(ref)
         known: dict[tuple[str, str], dict[str, Any]] = {}
-        for resource, refs in wanted.items():
+        for resource, refs in refs_by_resource.items():
             listed = sorted(refs)
             for start in range(0, len(listed), AT_ONCE):
                 known |= await self._read(resource, listed[start : start + AT_ONCE], until)
-        for place, resource, ref in self._references(docs):
-            place["type"] = resource
-            place.update(known.get((resource, ref), {}))
+        for node, resource, ref in self._references(docs):
+            node["type"] = resource
+            node.update(known.get((resource, ref), {}))
         return docs
 
     async def written(self, doc: Doc, base: Doc | None, until: float) -> Doc:
-        """Returns a copy of the document with a reference for each identifier whose record the system has.
+        """Return a copy of the document with a reference for each identifier that the system can resolve.
 
-        References that are as in `base`, the document that `doc` was written onto, stay.
+        References that are the same in `base`, the document that `doc` was derived from, are left unchanged.
         """
-        kept = {_meant(place) for place in _objects(base)}
+        unchanged = {_reference_key(node) for node in _objects(base)}
         copy: Doc = _copied(doc)
-        for place in _objects(copy):
-            resource, identifier = place.get("type"), place.get("identifier")
-            if "reference" in place:
+        for node in _objects(copy):
+            resource, identifier = node.get("type"), node.get("identifier")
+            if "reference" in node:
                 for member in self._members.get(str(resource), ()):
-                    place.pop(member, None)  # it belongs to the other resource
+                    node.pop(member, None)  # it belongs to the referenced resource
             if (
                 not isinstance(identifier, dict)
                 or not isinstance(resource, str)
@@ -71,54 +71,54 @@ class References:
             if (
                 system != self._identifiers[resource]
                 or not value
-                or ("reference" in place and _meant(place) in kept)
+                or ("reference" in node and _reference_key(node) in unchanged)
             ):
                 continue
             ref = await self._find(resource, str(value), until)
-            place.pop("reference", None)
+            node.pop("reference", None)
             if ref is not None:
-                place["reference"] = f"{resource}/{ref}"
+                node["reference"] = f"{resource}/{ref}"
         return copy
 
     def _references(self, docs: Any) -> Iterator[tuple[dict[str, Any], str, str]]:
-        for place in _objects(docs):
-            reference = place.get("reference")
+        for node in _objects(docs):
+            reference = node.get("reference")
             if isinstance(reference, str) and reference.count("/") == 1:
                 resource, _, ref = reference.partition("/")
                 if resource in self._identifiers and ref:
-                    yield place, resource, ref
+                    yield node, resource, ref
 
     async def _read(
         self, resource: str, refs: list[str], until: float
     ) -> dict[tuple[str, str], dict[str, Any]]:
-        """Returns what references show of each target: its identifier and the members that the kinds read."""
+        """Return the identifier and the mapped members of each target."""
         form = {"_id": ",".join(refs), "_count": str(len(refs))}
         system, members = self._identifiers[resource], self._members.get(resource, ())
         found: dict[tuple[str, str], dict[str, Any]] = {}
         for target in await self._search(resource, form, until):
-            shown = {name: target[name] for name in members if name in target}
+            details = {name: target[name] for name in members if name in target}
             for identifier in reversed(target.get("identifier") or ()):  # a mapping reads the first one
                 if identifier.get("system") == system and identifier.get("value"):
-                    shown["identifier"] = {"system": system, "value": str(identifier["value"])}
-            found[resource, str(target.get("id"))] = shown
+                    details["identifier"] = {"system": system, "value": str(identifier["value"])}
+            found[resource, str(target.get("id"))] = details
         return found
 
     async def _find(self, resource: str, value: str, until: float) -> str | None:
-        """Returns the id of the only record with that identifier.
+        """Return the ID of the only record with this identifier.
 
-        Other records in the answer do not count.
+        Search results that do not match are ignored.
         """
         system = self._identifiers[resource]
         found = await self._search(resource, {"identifier": f"{system}|{value}"}, until)
-        same = [
+        matches = [
             target
             for target in found
             if any(
-                one.get("system") == system and one.get("value") == value
-                for one in target.get("identifier") or ()
+                identifier.get("system") == system and identifier.get("value") == value
+                for identifier in target.get("identifier") or ()
             )
         ]
-        return str(same[0]["id"]) if len(same) == 1 else None
+        return str(matches[0]["id"]) if len(matches) == 1 else None
 
     async def _search(self, resource: str, form: dict[str, str], until: float) -> list[dict[str, Any]]:
         path = self._records.replace("{collection}", resource) + "/_search"
@@ -133,7 +133,7 @@ class References:
 
 
 def _objects(value: Any) -> Iterator[dict[str, Any]]:
-    """Yields every object inside a document, however deep."""
+    """Yield every object in a document, recursively."""
     if isinstance(value, dict):
         yield value
         for member in list(value.values()):
@@ -143,11 +143,11 @@ def _objects(value: Any) -> Iterator[dict[str, Any]]:
             yield from _objects(member)
 
 
-def _meant(place: dict[str, Any]) -> tuple[str, str]:
-    """Returns what a place refers to, and by which identifier."""
-    identifier = place.get("identifier")
+def _reference_key(node: dict[str, Any]) -> tuple[str, str]:
+    """Return the reference and the identifier value of an object."""
+    identifier = node.get("identifier")
     value = identifier.get("value") if isinstance(identifier, dict) else None
-    return str(place.get("reference")), str(value)
+    return str(node.get("reference")), str(value)
 
 
 def _copied(value: Any) -> Any:

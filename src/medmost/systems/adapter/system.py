@@ -1,4 +1,4 @@
-"""Calls a system as its file describes it."""
+"""The `System` implementation that is driven by a definition file."""
 
 from __future__ import annotations
 
@@ -34,13 +34,16 @@ from medmost.systems.signing.signer import Signer
 
 OK = 200
 ACCEPTED = 202
-"""Of a delete it is as good as any other: the record is read afterwards."""
+"""A successful status for a delete, because the record is read back afterward."""
 _METHODS: dict[bool, language.Method] = {True: "POST", False: "PUT"}
-"""By which a record is created, and by which it is changed, where the file says nothing else."""
+"""The default HTTP methods for a create (True) and an update (False)."""
 
 
 class DescribedSystem:
-    """Every call but a list ends within `settings.deadline` seconds, token renewals and waiting included."""
+    """A client for one system.
+
+    Every call except a list finishes within `settings.deadline` seconds, including token renewal and waiting.
+    """
 
     def __init__(
         self,
@@ -50,13 +53,13 @@ class DescribedSystem:
         tokens: TokenKeeper | None,
         signer: Signer | None = None,
     ) -> None:
-        """`settings.collections` names the kinds that the system keeps."""
+        """Initialize the client. `settings.collections` lists the kinds that the system supports."""
         self.side = http.side
         self._http = http
         self._system = system
         self._settings = settings
         self._form = RecordForm(self.side, system.record)
-        named = {word.of: word.of for word in system.ids.values()}
+        named = {reference.of: reference.of for reference in system.ids.values()}
         self._requests = Requests(http, system, {**named, **settings.collections})
         self._bulk = BulkWrites(http, self._requests, system.bulk) if system.bulk is not None else None
         references = References(self._requests, system.references, system.records)
@@ -72,13 +75,13 @@ class DescribedSystem:
         self._references = self._named if self._named.kept else references
         self._lists = lists = self._lists_with(self._references)
         self._pages = _pages(lists)
-        self._pulse = HealthView(http, tokens, lists.their_time, signer)
+        self._health_view = HealthView(http, tokens, lists.their_time, signer)
 
     def _lists_with(self, references: References | NamedRecords) -> Lists:
         clock = self._http.clock
         return Lists(self._requests, self._system, self._form, references, self._settings, clock, self.read)
 
-    # ------------------------------------------------------------ reading
+    # Reading
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         async for page in self._pages.pages(kind, cursor):
             self._named.seen(self._settings.collections[kind], page.observations)
@@ -93,21 +96,21 @@ class DescribedSystem:
 
     async def read(self, kind: str, ref: str, until: float | None = None) -> Observation | None:
         until = until or self._end()
-        words = self._system.read
+        config = self._system.read
         values = {"id": self._form.id_value(ref)}
         try:
-            answer = await self._requests.on_record(
-                "read", "GET", words, kind, ref, until, values=values, ok=words.understood
+            response = await self._requests.on_record(
+                "read", "GET", config, kind, ref, until, values=values, ok=config.understood
             )
-        except Refused as refusal:  # a system may say so by a code, whatever the status
-            if refusal.said in map(str, words.gone):
+        except Refused as refusal:  # a system may report this with an error code and any status
+            if refusal.said in map(str, config.gone):
                 return await self._tombstone(kind, ref, None, until)
-            if refusal.said in map(str, words.missing):
+            if refusal.said in map(str, config.missing):
                 return None
             raise
-        if answer.status in words.gone:
-            return await self._tombstone(kind, ref, answer, until)
-        record = None if answer.status in words.missing else self._requests.record_of(kind, answer)
+        if response.status in config.gone:
+            return await self._tombstone(kind, ref, response, until)
+        record = None if response.status in config.missing else self._requests.record_of(kind, response)
         if record is None:
             return None
         if self._references.kept:
@@ -115,35 +118,35 @@ class DescribedSystem:
         return self._form.observation(kind, record)
 
     async def _read_named(self, collection: str, ref: str, until: float) -> Doc | None:
-        """Returns a record that others name, as the system shows it; None where there is none."""
-        words = self._system.read
+        """Return the raw document of a referenced record, or None if it does not exist."""
+        config = self._system.read
         values = {"id": self._form.id_value(ref)}
         try:
-            answer = await self._requests.on_record(
-                "read", "GET", words, collection, ref, until, values=values, ok=words.understood
+            response = await self._requests.on_record(
+                "read", "GET", config, collection, ref, until, values=values, ok=config.understood
             )
         except Refused as refusal:
-            if refusal.said in map(str, (*words.missing, *words.gone)):
+            if refusal.said in map(str, (*config.missing, *config.gone)):
                 return None
             raise
-        missing = answer.status in (*words.missing, *words.gone)
-        record: Doc | None = None if missing else self._requests.record_of(collection, answer)
+        missing = response.status in (*config.missing, *config.gone)
+        record: Doc | None = None if missing else self._requests.record_of(collection, response)
         return record
 
     async def signed_file(self, kind: str, ref: str) -> SignedFile | None:
-        """Returns the signed document of a record; None where there is none yet, or the file knows no way."""
-        words = self._system.document
-        if words is None:
+        """Return a record's signed document, or None if it does not exist yet or is not configured."""
+        config = self._system.document
+        if config is None:
             return None
         values = {"id": self._form.id_value(ref)}
-        answer = await self._requests.on_record(
-            "read", "GET", words, kind, ref, self._end(), values=values, ok=words.understood
+        response = await self._requests.on_record(
+            "read", "GET", config, kind, ref, self._end(), values=values, ok=config.understood
         )
-        if answer.status != OK:
+        if response.status != OK:
             return None
-        shown = answer.object()
+        body = response.object()
         file, doctor, organization = (
-            _decoded(place_reader(place)(shown)) for place in (words.file, words.doctor, words.organization)
+            _decoded(place_reader(place)(body)) for place in (config.file, config.doctor, config.organization)
         )
         if not file or not doctor:
             raise page_error(self.side, "a document without a signature", "документ без подписи")
@@ -156,23 +159,23 @@ class DescribedSystem:
         if natural and self._named.kept:
             try:
                 natural = await self._named.written(natural, None, until)
-            except Refused:  # what the key names is not there, so neither is the record
+            except Refused:  # the key refers to a missing record, so there can be no match
                 return []
-        if origin is not None and (words := find.origin) is not None:
+        if origin is not None and (config := find.origin) is not None:
             values = {"origin": origin}
-            answer = await self._requests.search(
-                kind, until, at=words.at, method=words.method, ask=words.ask, values=values
+            response = await self._requests.search(
+                kind, until, at=config.at, method=config.method, ask=config.ask, values=values
             )
-            items = words.items
+            items = config.items
         elif natural and (by_key := find.key) is not None and by_key.finds(kind):
-            answer = await self._requests.find_by_key(kind, by_key, natural, until)
+            response = await self._requests.find_by_key(kind, by_key, natural, until)
             items = by_key.items
         else:
             return []
-        body = self._requests.page_of(answer)
+        body = self._requests.page_of(response)
         rows = await self._references.shown(self._requests.found(kind, body, items), until)
         found = [self._form.observation(kind, row) for row in rows]
-        if origin is not None and any(seen.origin != origin for seen in found):
+        if origin is not None and any(observation.origin != origin for observation in found):
             raise page_error(
                 self.side, "a search by our mark is ignored", "поиск по нашей метке не действует"
             )
@@ -180,7 +183,7 @@ class DescribedSystem:
             raise page_error(self.side, "a search finds more than a page", "поиск находит больше страницы")
         return found
 
-    # ------------------------------------------------------------ writing
+    # Writing
     async def write(self, write: Write, until: float | None = None) -> Observation | Accepted:
         """Write a record. If the system retains a value that an update omitted, clear it with a null.
 
@@ -193,27 +196,27 @@ class DescribedSystem:
         cleared = with_retained_cleared(written.doc, write.base, write.doc)
         if cleared is written.doc or written.ref != write.ref or written.read_back:
             return written
-        again = msgspec.structs.replace(
+        retry = msgspec.structs.replace(
             write, doc=cleared, base=written.doc, expected=written.version, key=f"{write.key}-null"
         )
         with after_a_write(self.side):
             try:
-                return await self._write(again, until)
+                return await self._write(retry, until)
             except (Refused, Stale):
                 return written
 
     async def _write(self, write: Write, until: float) -> Observation | Accepted:
         doc, method = write.doc, _METHODS[write.ref is None]
-        words: language.Write
+        config: language.Write
         if self._references.kept:
             doc = await self._references.written(doc, write.base, until)
         if write.ref is None:
-            words = self._system.create
+            config = self._system.create
             body = self._form.created(doc, write.origin)
         else:
-            words = self._system.change
+            config = self._system.change
             body = self._form.changed(doc, write.ref, write.expected)
-            if words.guard is not None:
+            if config.guard is not None:
                 await self._guard(write.kind, write.ref, write.expected)
         sent = body
         if (
@@ -230,66 +233,68 @@ class DescribedSystem:
             "version": version,
             "tag": tag,
         }
-        answer, part = None, write.ref is not None and write.base is None
-        if self._bulk is not None and not part:
-            answer = await self._bulk.write(write.kind, write.ref, values, sent, until, words.understood)
-        if answer is None:
-            answer = await self._requests.on_record(
+        response, is_partial = None, write.ref is not None and write.base is None
+        if self._bulk is not None and not is_partial:
+            response = await self._bulk.write(write.kind, write.ref, values, sent, until, config.understood)
+        if response is None:
+            response = await self._requests.on_record(
                 "write",
                 method,
-                words,
+                config,
                 write.kind,
                 write.ref,
                 until,
                 values=values,
                 body=sent,
-                ok=words.understood,
+                ok=config.understood,
             )
-        if answer.status in words.missing:
+        if response.status in config.missing:
             raise self._unknown()
-        if answer.status in words.later:
+        if response.status in config.later:
             return Accepted()
         with after_a_write(self.side):
-            record = self._requests.record_of(write.kind, answer) if answer.body else None
+            record = self._requests.record_of(write.kind, response) if response.body else None
             written = self._form.observation_if_whole(write.kind, record)
-            # a part of a record is shown otherwise than it was sent
-            if written is None or not (part or written.doc is None or _shows(written.doc, body)):
-                return await self._read_written(write, answer, record, until)
+            # The response to a partial write is not expected to match the request.
+            if written is None or not (
+                is_partial or written.doc is None or _contains_sent_members(written.doc, body)
+            ):
+                return await self._read_written(write, response, record, until)
             if self._references.kept:
                 await self._references.shown([written.doc], until)
         return written
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
-        until, words = self._end(), self._system.delete
-        shown = None
-        if words.guard is not None or self._form.tagged:
-            shown = (await self._guard(kind, ref, expected)).doc
-        version, tag = self._form.conditions(shown, expected)
+        until, config = self._end(), self._system.delete
+        current_doc = None
+        if config.guard is not None or self._form.tagged:
+            current_doc = (await self._guard(kind, ref, expected)).doc
+        version, tag = self._form.conditions(current_doc, expected)
         values = {"id": self._form.id_value(ref), "key": key, "version": version, "tag": tag}
-        answer = await self._requests.on_record(
-            "write", "DELETE", words, kind, ref, until, values=values, ok=(*words.understood, ACCEPTED)
+        response = await self._requests.on_record(
+            "write", "DELETE", config, kind, ref, until, values=values, ok=(*config.understood, ACCEPTED)
         )
-        if answer.status in words.missing:
+        if response.status in config.missing:
             raise self._unknown()
-        if self._system.record.deleted is not None and answer.body:
-            record = self._form.observation_if_whole(kind, self._requests.record_of(kind, answer))
+        if self._system.record.deleted is not None and response.body:
+            record = self._form.observation_if_whole(kind, self._requests.record_of(kind, response))
             if record is not None and record.gone:
                 return record
         with after_a_write(self.side):
-            seen = await self.read(kind, ref)
-        if seen is None:
+            observation = await self.read(kind, ref)
+        if observation is None:
             return Observation(side=self.side, kind=kind, ref=ref, version=expected + 1, doc=None)
-        if seen.gone:
-            return seen
-        if seen.version != expected:
+        if observation.gone:
+            return observation
+        if observation.version != expected:
             raise moved_on(self.side)
         raise page_error(self.side, "a deleted record is still there", "удалённая запись осталась на месте")
 
-    # ------------------------------------------------------------ webhooks and health
+    # Webhooks and health
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
-        """What others refer to cannot be looked up here: such a record is only a hint and has to be read."""
-        seen = self._form.observation_if_whole(kind, record)
-        return seen if seen is None or seen.gone or not self._references.kept else None
+        """Parse a webhook record. Return None if it must be fetched, for example to resolve references."""
+        observation = self._form.observation_if_whole(kind, record)
+        return observation if observation is None or observation.gone or not self._references.kept else None
 
     async def subscribe(self, url: str, secret: str, collections: list[str]) -> None:
         webhooks = self._system.webhooks
@@ -308,19 +313,19 @@ class DescribedSystem:
         await self._http.call(call)
 
     async def probe(self) -> Health:
-        return await self._pulse.after(self._look())
+        return await self._health_view.after(self._look())
 
     async def _look(self) -> None:
-        """One authenticated call that hears the system's clock."""
-        kept = self._settings.collections
+        """Make one authenticated request, which also records the server time."""
+        collections = self._settings.collections
         now = self._form.time.write(_whole_second(self._http.clock.now()))
         first = self._system.list.pages.first
         values = {"since": now, "size": 1, "offset": first, "page": first}
-        kind = "policy" if "policy" in kept else next(iter(kept))
+        kind = "policy" if "policy" in collections else next(iter(collections))
         await self._lists.page(kind, self._system.list.ask, values, self._end())
 
     def health(self) -> Health:
-        return self._pulse.now()
+        return self._health_view.now()
 
     def set_limit(self, per_minute: int) -> None:
         self._http.gate.allow(per_minute)
@@ -328,59 +333,64 @@ class DescribedSystem:
     async def close(self) -> None:
         await self._http.close()
 
-    # ------------------------------------------------------------ answers
-    async def _read_written(self, write: Write, answer: Answer, record: Any, until: float) -> Observation:
-        """Reads the record after a write whose answer does not hold it whole, but perhaps its id or address.
+    # Responses
+    async def _read_written(self, write: Write, response: Answer, record: Any, until: float) -> Observation:
+        """Read a record back after a write whose response has at most its ID or URL.
 
-        Raises Transient where neither the answer nor the record shows that anything was written.
+        Raises Transient if neither the response nor the record confirms the write.
         """
         ref = write.ref
         if ref is None and (at := self._system.create.id) is not None:
-            ref = self._requests.ref_in(place_reader(at)(answer.object()))
+            ref = self._requests.ref_in(place_reader(at)(response.object()))
         ref = ref or self._form.ref_of(record)
-        if ref is None and (location := answer.headers.get("Location")) is not None:
+        if ref is None and (location := response.headers.get("Location")) is not None:
             ref = self._requests.ref_in(location)
         if ref is None:
             raise page_error(
                 self.side, "an item has no id or version", "у записи нет идентификатора или версии"
             )
-        seen = await self.read(write.kind, ref, until)
-        if seen is None:
+        observation = await self.read(write.kind, ref, until)
+        if observation is None:
             raise page_error(self.side, "a written record is not there", "записанной записи нет")
-        confirmed = write.ref is None or self._confirms(answer, record)
-        if not confirmed and seen.version == write.expected:
+        confirmed = write.ref is None or self._confirms(response, record)
+        if not confirmed and observation.version == write.expected:
             en, ru = (
                 "neither the answer nor the record shows a change",
                 "ни ответ, ни запись не показывают изменения",
             )
             raise page_error(self.side, en, ru)
-        as_written = confirmed and self._is_as_written(write, record, seen)
-        return seen if as_written else msgspec.structs.replace(seen, read_back=True)
+        as_written = confirmed and self._is_as_written(write, record, observation)
+        return observation if as_written else msgspec.structs.replace(observation, read_back=True)
 
-    def _confirms(self, answer: Answer, record: Any) -> bool:
-        """Tells whether an answer without the record says that it was written.
+    def _confirms(self, response: Answer, record: Any) -> bool:
+        """Return whether a response without the full record confirms the write.
 
-        Some systems send an error with status 200, which their file may not describe.
+        Some systems return errors with status 200, and the definition may not describe them.
         """
-        words = self._system.answer
-        described = words.success is not None or words.failure is not None
-        return described or not answer.body or self._form.ref_of(record) is not None
+        config = self._system.answer
+        described = config.success is not None or config.failure is not None
+        return described or not response.body or self._form.ref_of(record) is not None
 
-    def _is_as_written(self, write: Write, record: Any, seen: Observation) -> bool:
-        """Tells whether nobody has changed a record between our write and our reading it.
+    def _is_as_written(self, write: Write, record: Any, observation: Observation) -> bool:
+        """Return whether the record is unchanged between the write and the read-back.
 
-        Where the answer tells no version, a new record is taken to be as it was made, and of a known one the
-        version has to be the next.
+        If the response has no version, a new record is assumed to be unchanged, and an existing record's
+        version must have advanced by at most one.
         """
         version = self._form.version_in(record)
         if version is not None:
-            return seen.version == version
-        return write.ref is None or seen.version in (write.expected, self._form.next_version(write.expected))
+            return observation.version == version
+        return write.ref is None or observation.version in (
+            write.expected,
+            self._form.next_version(write.expected),
+        )
 
-    async def _tombstone(self, kind: str, ref: str, answer: Answer | None, until: float) -> Observation:
-        """Returns a deleted record with its version, which its own body or the list of deletes tells."""
+    async def _tombstone(self, kind: str, ref: str, response: Answer | None, until: float) -> Observation:
+        """Return a tombstone, with the version from the response body or from the deletion list."""
         if self._lists.tombstones is None:
-            record = self._requests.record_of(kind, answer) if answer is not None and answer.body else None
+            record = (
+                self._requests.record_of(kind, response) if response is not None and response.body else None
+            )
             return self._form.observation_if_whole(kind, record) or self._form.gone(kind, ref, record)
         gone = await self._lists.tombstones.of_record(kind, ref, until)
         if gone is None:
@@ -388,16 +398,13 @@ class DescribedSystem:
         return gone
 
     async def _guard(self, kind: str, ref: str, expected: int) -> Observation:
-        """Returns the record as it is now.
-
-        Raises Stale where that is not the version that a write goes against.
-        """
-        seen = await self.read(kind, ref)
-        if seen is None:
+        """Return the current record. Raises Stale if its version is not the expected one."""
+        observation = await self.read(kind, ref)
+        if observation is None:
             raise self._unknown()
-        if seen.gone or seen.version != expected:
+        if observation.gone or observation.version != expected:
             raise moved_on(self.side)
-        return seen
+        return observation
 
     def _unknown(self) -> Refused:
         return refused(self.side, Complaint("not_found", "Записи нет в системе"))
@@ -407,7 +414,7 @@ class DescribedSystem:
 
 
 def _whole_second(at: datetime) -> datetime:
-    """Returns the beginning of a second: some systems refuse to be asked for a part of one."""
+    """Truncate a time to the second, because some systems reject fractional seconds in a query."""
     return at.replace(microsecond=0)
 
 
@@ -415,15 +422,15 @@ def _pages(lists: Lists) -> PagesByBorder | PagesByToken:
     return PagesByBorder(lists) if lists.words.pages.by in ("border", "whole") else PagesByToken(lists)
 
 
-def _shows(record: Doc, body: Doc) -> bool:
-    """Does an answer show each member that was sent? Some systems answer with an id and a version only."""
+def _contains_sent_members(record: Doc, body: Doc) -> bool:
+    """Return whether a response has every member that was sent. Some have only an ID and a version."""
     return body.keys() <= record.keys() or all(
         name in record or value in (None, "") for name, value in body.items()
     )
 
 
 def _decoded(text: Any) -> bytes:
-    """Reads base64; nothing where it is none."""
+    """Decode base64, or return empty bytes if the value is invalid."""
     try:
         return base64.b64decode(text, validate=True) if isinstance(text, str) else b""
     except ValueError:

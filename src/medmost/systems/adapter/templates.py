@@ -1,4 +1,4 @@
-"""Texts with names in braces, such as `ge{since}`: filled in for every request."""
+"""String templates with placeholders in braces, such as `ge{since}`, which are rendered for each request."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ Values = Mapping[str, Any]
 
 
 def names_in(text: str) -> tuple[str, ...]:
-    """The names that stand in braces."""
+    """Return the placeholder names in a string."""
     return tuple(_NAME.findall(text))
 
 
 def names_in_body(body: Any) -> tuple[str, ...]:
-    """The names in braces in all texts of a body."""
+    """Return the placeholder names in all strings of a body."""
     if isinstance(body, dict):
         return tuple(name for member in body.values() for name in names_in_body(member))
     if isinstance(body, list):
@@ -27,37 +27,38 @@ def names_in_body(body: Any) -> tuple[str, ...]:
 
 @cache
 def _parts(text: str) -> tuple[str, ...]:
-    """Plain text and names by turns, beginning with text."""
+    """Split a template into alternating literal text and placeholder names, starting with text."""
     return tuple(_NAME.split(text))
 
 
 def filled(text: str, values: Values) -> str | None:
-    """The text with its values; None where one of them is not there."""
+    """Render a template, or return None if a value is missing."""
     return filled_all({"": text}, values).get("")
 
 
 def filled_all(texts: Mapping[str, Any], values: Values) -> dict[str, str]:
-    """Every text that all its values are there for; numbers and yes or no stand as they are."""
-    whole: dict[str, str] = {}
+    """Render each template that has all of its values. Numbers and booleans are converted to strings."""
+    rendered: dict[str, str] = {}
     for name, text in texts.items():
         if not isinstance(text, str):
-            whole[name] = str(text).lower()
+            rendered[name] = str(text).lower()
             continue
         parts = _parts(text)
-        if len(parts) == 3:  # one name, as nearly every text has: written out for speed
+        if len(parts) == 3:  # fast path for the common case of a single placeholder
             if (value := values.get(parts[1])) is not None:
-                whole[name] = f"{parts[0]}{value}{parts[2]}"
+                rendered[name] = f"{parts[0]}{value}{parts[2]}"
             continue
-        known = [values.get(part) if number % 2 else part for number, part in enumerate(parts)]
-        if None not in known:
-            whole[name] = "".join(map(str, known))
-    return whole
+        pieces = [values.get(part) if index % 2 else part for index, part in enumerate(parts)]
+        if None not in pieces:
+            rendered[name] = "".join(map(str, pieces))
+    return rendered
 
 
 def filled_body(body: Any, values: Values) -> Any:
-    """A body with its values.
+    """Render a body template.
 
-    A name alone in its braces keeps the type of its value; what nobody has is left out.
+    A string that is a single placeholder preserves the type of its value. Members without a value are
+    omitted.
     """
     if isinstance(body, dict):
         members = {name: filled_body(member, values) for name, member in body.items()}

@@ -1,4 +1,4 @@
-"""Moments as systems write them."""
+"""The timestamp formats that systems use."""
 
 from __future__ import annotations
 
@@ -14,38 +14,41 @@ _SECOND = timedelta(seconds=1)
 
 
 class TimeForm(NamedTuple):
-    """`read` raises ValueError or TypeError for what is no such moment."""
+    """A timestamp format. `read` raises ValueError or TypeError for an invalid value."""
 
     read: Callable[[Any], datetime]
     write: Callable[[datetime], str | int]
     precision: timedelta | None = None  # of `write`, if it is coarser than what `read` accepts
 
     def text(self, at: datetime) -> str:
-        """The moment as a cursor keeps it; `read` takes it back."""
+        """Format a time for a cursor. `read` parses the result."""
         return str(self.write(at))
 
 
 @cache
 def time_form(name: str, zone: str) -> TimeForm:
-    """Returns the form that the word `as` names. `zone`: where a time without a zone is meant."""
-    here = ZoneInfo(zone)
+    """Return the format that the `as` keyword selects. `zone` applies to times without a time zone."""
+    local_zone = ZoneInfo(zone)
     if name in _UNITS:
         return TimeForm(partial(_read_number, _UNITS[name]), partial(_write_number, _UNITS[name]))
     if name == "time ISO":
-        return TimeForm(partial(_read_iso, here), _write_iso)
+        return TimeForm(partial(_read_iso, local_zone), _write_iso)
     if name == "time UTC":
-        return TimeForm(partial(_read_iso, here), partial(_write, UTC, "%Y-%m-%dT%H:%M:%SZ"), _SECOND)
+        return TimeForm(partial(_read_iso, local_zone), partial(_write, UTC, "%Y-%m-%dT%H:%M:%SZ"), _SECOND)
     if name == "time without zone":
         return TimeForm(
-            partial(_read_iso, here), lambda at: _write_iso(at.astimezone(here).replace(tzinfo=None))
+            partial(_read_iso, local_zone),
+            lambda at: _write_iso(at.astimezone(local_zone).replace(tzinfo=None)),
         )
     if name == "time YYYY-MM-DD HH:MM:SS":
-        return TimeForm(partial(_read_iso, here), partial(_write, here, "%Y-%m-%d %H:%M:%S"), _SECOND)
-    written = "%d.%m.%Y %H:%M" if name == "time DD.MM.YYYY HH:MM" else "%d.%m.%Y %H:%M:%S"
+        return TimeForm(
+            partial(_read_iso, local_zone), partial(_write, local_zone, "%Y-%m-%d %H:%M:%S"), _SECOND
+        )
+    pattern = "%d.%m.%Y %H:%M" if name == "time DD.MM.YYYY HH:MM" else "%d.%m.%Y %H:%M:%S"
     return TimeForm(
-        partial(_read_russian, here),
-        partial(_write, here, written),
-        None if "%S" in written else 60 * _SECOND,
+        partial(_read_russian, local_zone),
+        partial(_write, local_zone, pattern),
+        None if "%S" in pattern else 60 * _SECOND,
     )
 
 
@@ -58,7 +61,7 @@ def _read_iso(zone: tzinfo, text: str) -> datetime:
 
 
 def _read_russian(zone: tzinfo, text: str) -> datetime:
-    """ДД.ММ.ГГГГ ЧЧ:ММ, perhaps with seconds."""
+    """Parse DD.MM.YYYY HH:MM, with optional seconds."""
     if len(text) not in (16, 19):
         raise ValueError("not a moment")
     clock = time(int(text[11:13]), int(text[14:16]), int(text[17:19] or 0))
@@ -67,7 +70,7 @@ def _read_russian(zone: tzinfo, text: str) -> datetime:
 
 @lru_cache(1024)
 def _russian_day(text: str) -> date:
-    """Neighbours in a list often share it."""
+    """Parse DD.MM.YYYY. The result is cached because adjacent rows often have the same date."""
     return date(int(text[6:]), int(text[3:5]), int(text[:2]))
 
 
@@ -76,8 +79,9 @@ def _write(zone: tzinfo, form: str, at: datetime) -> str:
 
 
 def _write_iso(at: datetime) -> str:
-    """Without zeros at the end of the second: a system that compares times as texts would else leave out the
-    records of that very moment.
+    """Format a time without trailing zeros in the fraction.
+
+    Otherwise, a system that compares times as strings would omit the records with exactly this timestamp.
     """
     text = at.isoformat(timespec="microseconds")
     return text[:_FRACTION_END].rstrip("0").rstrip(".") + text[_FRACTION_END:]

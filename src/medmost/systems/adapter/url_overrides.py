@@ -1,4 +1,4 @@
-"""Addresses that `systems.toml` sets count before those of the system's file."""
+"""URL paths in `systems.toml` that override those in the system definition."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from medmost.systems.settings import (
 
 
 def with_set_paths(system: SystemFile, settings: SystemSettings) -> SystemFile:
-    """Returns the file with `token_path` and `api_path` or `exchange_path`, where they are set."""
+    """Return the definition with `token_path` and `api_path` or `exchange_path` applied, if they are set."""
     if isinstance(settings, EmiasSettings):
-        api, usual_api, usual_token = settings.api_path, EMIAS_API, EMIAS_TOKEN
+        api, default_api, default_token = settings.api_path, EMIAS_API, EMIAS_TOKEN
     else:
-        api, usual_api, usual_token = settings.exchange_path, EXCHANGE, ESIA_TOKEN
-    if settings.token_path != usual_token:
+        api, default_api, default_token = settings.exchange_path, EXCHANGE, ESIA_TOKEN
+    if settings.token_path != default_token:
         system = msgspec.structs.replace(
             system, login=msgspec.structs.replace(system.login, at=settings.token_path)
         )
-    if api != usual_api:
+    if api != default_api:
         webhooks = Webhooks(subscribe=f"{api}/subscriptions") if system.webhooks is not None else None
         system = msgspec.structs.replace(system, records=f"{api}/{{collection}}", webhooks=webhooks)
     return system

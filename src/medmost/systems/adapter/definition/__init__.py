@@ -1,0 +1,1 @@
+"""The schema, loading and validation of system definition files."""

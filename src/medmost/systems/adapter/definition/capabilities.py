@@ -1,4 +1,4 @@
-"""What medmost cannot promise with a system, by its file: for `medmost system check` and the docs."""
+"""The limitations that follow from a system's definition, for `medmost system check` and the docs."""
 
 from __future__ import annotations
 
@@ -8,24 +8,24 @@ from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.systems.adapter.definition.language import SystemFile
 
 Texts = tuple[str, str]
-"""The same in Russian and in English."""
+"""A message in Russian and English."""
 
 
 def limits_of(system: SystemFile) -> Iterator[Texts]:
-    """Yields a sentence for each thing that the system lacks, with what follows from it."""
+    """Yield a message for each capability that the system is missing, including the consequence."""
     if system.python:
         yield (
             "С системой говорит класс: что она выполняет, показывает только medmost system try.",
             "A class speaks to the system: only `medmost system try` shows which promises it keeps.",
         )
         return
-    if left_out := ", ".join(
+    if omitted := ", ".join(
         kind for kind in BUILTIN_KINDS if system.collections and kind not in system.collections
     ):
         yield (
-            f"Система не ведёт типы данных {left_out}: они не читаются и не переносятся ни в одну сторону.",
+            f"Система не ведёт типы данных {omitted}: они не читаются и не переносятся ни в одну сторону.",
             (
-                f"The system does not keep the data types {left_out}: "
+                f"The system does not keep the data types {omitted}: "
                 "they are neither read nor carried, in no direction."
             ),
         )
@@ -109,7 +109,7 @@ def limits_of(system: SystemFile) -> Iterator[Texts]:
 
 
 def repeats_creates_safely(system: SystemFile) -> bool:
-    """Returns whether a create that is sent twice makes one record, by its headers or its body."""
+    """Return whether a create is idempotent because its headers or body contain a key or an origin ID."""
     texts = [*system.create.headers.values(), *map(str, (system.create.body or {}).values())]
     return any("{key}" in text or "{origin}" in text for text in texts)
 

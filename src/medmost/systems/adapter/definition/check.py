@@ -1,4 +1,4 @@
-"""What a system's file must keep to beyond its words: names in braces, places, promises."""
+"""Semantic validation of a system definition: placeholders, paths and required combinations of keywords."""
 
 from __future__ import annotations
 
@@ -16,35 +16,42 @@ from medmost.files.yaml_source import Located
 from medmost.systems.adapter.definition.language import WHOLE, Request, SystemFile
 from medmost.systems.adapter.templates import names_in, names_in_body
 
-_EVERYWHERE = ("collection", "session")
-"""Names that every request may hold, in its parameters and its body."""
+_COMMON_PLACEHOLDERS = ("collection", "session")
+"""Placeholders that are available in the parameters and body of every request."""
 _LIST = ("since", "size", "page", "offset")
 _RECORD = ("records", "collection", "id")
 _WRITES = ("id", "key", "version", "tag")
 _SECRETS = ("client_id", "client_secret", "api_key")
-_OURS = {"authorization", "host", "content-length", "content-type", "transfer-encoding", "connection"}
-"""Headers that the connection itself writes."""
-_types_of = cache(type_info)  # it takes longer than all other checks of a file
+_RESERVED_HEADERS = {
+    "authorization",
+    "host",
+    "content-length",
+    "content-type",
+    "transfer-encoding",
+    "connection",
+}
+"""Headers that the HTTP client sets."""
+_types_of = cache(type_info)  # slower than all other checks combined
 
 
 def errors_in(system: SystemFile, located: Located) -> list[Fatal]:
-    """All mistakes that the words alone do not show, in the order of the file."""
-    return [*sorted(_Check(system, located).all(), key=lambda mistake: mistake.line)]
+    """Return the errors that schema validation does not detect, sorted by line."""
+    return [*sorted(_Validator(system, located).all(), key=lambda failure: failure.line)]
 
 
-class _Mistake(Fatal):
+class _LineError(Fatal):
     line = 0
 
 
-class _Check:
+class _Validator:
     def __init__(self, system: SystemFile, located: Located) -> None:
         self._system = system
         self._located = located
 
-    def all(self) -> Iterator[_Mistake]:
+    def all(self) -> Iterator[_LineError]:
         yield from self._places()
         yield from self._addresses()
-        yield from self._braces()
+        yield from self._placeholders()
         yield from self._login()
         yield from self._pages()
         yield from self._writes()
@@ -54,22 +61,22 @@ class _Check:
         yield from self._meanings()
         yield from self._added()
 
-    def _wrong(self, where: str, ru: str, en: str, allowed: Iterable[str] = ()) -> _Mistake:
+    def _error(self, where: str, ru: str, en: str, allowed: Iterable[str] = ()) -> _LineError:
         listed = ", ".join(allowed)
         if listed:
             ru, en = f"{ru}; допустимо: {listed}", f"{en}; allowed: {listed}"
         line = self._located.line(where)
         error = self._located.wrong(self._located.codes.rule, line, "", ru, en)
-        mistake = _Mistake(error.code, error.ru, error.en)
-        mistake.line = line
-        return mistake
+        failure = _LineError(error.code, error.ru, error.en)
+        failure.line = line
+        return failure
 
-    # ------------------------------------------------------------ paths and addresses
-    def _places(self) -> Iterator[_Mistake]:
+    # Paths and URLs
+    def _places(self) -> Iterator[_LineError]:
         for where, place in self._texts("place"):
             whole = place == WHOLE and where.endswith(".items")
             if not whole and paths.parse(place) is None:
-                yield self._wrong(
+                yield self._error(
                     where,
                     f"«{place}» — не путь",
                     f'"{place}" is not a path',
@@ -77,29 +84,32 @@ class _Check:
                 )
         if not _is_time_zone(self._system.record.changed.zone):
             ru, en = "нет такого часового пояса", "there is no such time zone"
-            yield self._wrong(
+            yield self._error(
                 "$.record.changed.zone", ru, en, ("UTC", "Europe/Moscow", "Asia/Yekaterinburg", "…")
             )
 
-    def _addresses(self) -> Iterator[_Mistake]:
-        """A host stands in `systems.toml` only, so that no file sends records elsewhere."""
+    def _addresses(self) -> Iterator[_LineError]:
+        """Allow only relative URLs.
+
+        The host is set in `systems.toml`, so a definition cannot redirect records.
+        """
         for where, address in self._texts("address"):
             if not address.startswith(("/", "{records}")) or address.startswith("//"):
-                yield self._wrong(
+                yield self._error(
                     where,
                     f"«{address}»: адрес начинается с / или {{records}}, узел указан только в systems.toml",
                     f'"{address}": an address begins with / or {{records}}, the host stands in systems.toml '
                     "only",
                 )
             elif "?" in address or "#" in address or not address.isprintable():
-                yield self._wrong(
+                yield self._error(
                     where,
                     "в адресе лишние знаки: параметры указывают в ask",
                     "parameters of an address stand in `ask`",
                 )
 
     def _texts(self, what: str) -> Iterator[tuple[str, str]]:
-        """Yields every text that the language calls so, with its place in the file."""
+        """Yield every string that the schema annotates as `what`, with its path in the file."""
         return _texts(self._system, _types_of(SystemFile), "$", what)
 
     def _requests(self) -> Iterator[tuple[str, Request]]:
@@ -109,14 +119,14 @@ class _Check:
         if system.document is not None:
             yield "document", system.document
 
-    # ------------------------------------------------------------ names in braces
-    def _braces(self) -> Iterator[_Mistake]:
+    # Placeholders
+    def _placeholders(self) -> Iterator[_LineError]:
         system = self._system
         yield from self._names("$.records", system.records, ("collection",))
         yield from self._headers("$.headers", system.headers, ("api_key", "client", "session"))
         yield from self._names("$.list.at", system.list.at, _RECORD[:2])
-        yield from self._asked("$.list", system.list.method, system.list.ask, _LIST)
-        yield from self._asked(
+        yield from self._parameters("$.list", system.list.method, system.list.ask, _LIST)
+        yield from self._parameters(
             "$.list", system.list.method, system.list.next, ("token", "size", "since"), "next"
         )
         written = {
@@ -131,48 +141,57 @@ class _Check:
             record = ("record",) if name in ("create", "change") else ()
             yield from self._names(f"$.{name}.at", request.at or "", address)
             yield from self._headers(f"$.{name}.headers", request.headers, known)
-            yield from self._asked(f"$.{name}", "GET", request.ask, known)
-            yield from self._members(f"$.{name}.body", request.body or {}, (*known, *record, *_EVERYWHERE))
+            yield from self._parameters(f"$.{name}", "GET", request.ask, known)
+            yield from self._members(
+                f"$.{name}.body", request.body or {}, (*known, *record, *_COMMON_PLACEHOLDERS)
+            )
         if (bulk := system.bulk) is not None:
             yield from self._names("$.bulk.at", bulk.at, _RECORD[:2])
-            yield from self._members("$.bulk.body", bulk.body, ("writes", *_EVERYWHERE))
-            created = ("key", "origin", "record", *_EVERYWHERE)
+            yield from self._members("$.bulk.body", bulk.body, ("writes", *_COMMON_PLACEHOLDERS))
+            created = ("key", "origin", "record", *_COMMON_PLACEHOLDERS)
             yield from self._members("$.bulk.create", bulk.create or {}, created)
-            yield from self._members("$.bulk.change", bulk.change or {}, (*_WRITES, "record", *_EVERYWHERE))
+            yield from self._members(
+                "$.bulk.change", bulk.change or {}, (*_WRITES, "record", *_COMMON_PLACEHOLDERS)
+            )
         if system.tombstones is not None:
             yield from self._names("$.tombstones.at", system.tombstones.at, _RECORD[:2])
-            yield from self._asked("$.tombstones", system.tombstones.method, system.tombstones.ask, _LIST)
+            yield from self._parameters(
+                "$.tombstones", system.tombstones.method, system.tombstones.ask, _LIST
+            )
         if system.find.origin is not None:
             yield from self._names("$.find.origin.at", system.find.origin.at, _RECORD[:2])
-            yield from self._asked(
+            yield from self._parameters(
                 "$.find.origin", system.find.origin.method, system.find.origin.ask, ("origin",)
             )
         if (key := system.find.key) is not None:
             yield from self._names("$.find.key.at", key.at, _RECORD[:2])
             if isinstance(key.body, dict):
-                yield from self._members("$.find.key.body", key.body, ("key", *_EVERYWHERE))
+                yield from self._members("$.find.key.body", key.body, ("key", *_COMMON_PLACEHOLDERS))
         yield from self._names("$.login.at", system.login.at or "", ("api_key",))
         yield from self._members("$.login.body", system.login.body or {}, _SECRETS)
         yield from self._members("$.login.form", system.login.form, _SECRETS)
         yield from self._headers(
-            "$.login.headers", system.login.headers, (*_SECRETS, "basic"), _OURS - {"authorization"}
+            "$.login.headers",
+            system.login.headers,
+            (*_SECRETS, "basic"),
+            _RESERVED_HEADERS - {"authorization"},
         )
 
-    def _asked(
-        self, where: str, method: str, ask: Mapping[str, Any], allowed: Iterable[str], word: str = "ask"
-    ) -> Iterator[_Mistake]:
-        """An address holds plain parameters only; a body may be of any shape."""
-        yield from self._members(f"{where}.{word}", ask, (*allowed, *_EVERYWHERE))
+    def _parameters(
+        self, where: str, method: str, ask: Mapping[str, Any], allowed: Iterable[str], keyword: str = "ask"
+    ) -> Iterator[_LineError]:
+        """Validate request parameters. A query string must be flat, but a body may be nested."""
+        yield from self._members(f"{where}.{keyword}", ask, (*allowed, *_COMMON_PLACEHOLDERS))
         for name, member in ask.items():
             if method == "GET" and isinstance(member, dict | list | None):
-                yield self._wrong(
-                    f"{where}.{word}.{name}",
+                yield self._error(
+                    f"{where}.{keyword}.{name}",
                     "в адресе могут быть только простые параметры; вложенное передаёт method: POST",
                     "an address holds plain parameters only; `method: POST` carries what is nested",
                 )
 
-    def _members(self, where: str, body: Any, allowed: tuple[str, ...]) -> Iterator[_Mistake]:
-        """Names in a body, each at its own line."""
+    def _members(self, where: str, body: Any, allowed: tuple[str, ...]) -> Iterator[_LineError]:
+        """Validate the placeholders in a body, reporting each error at its own line."""
         members = (
             body.items() if isinstance(body, dict) else enumerate(body) if isinstance(body, list) else ()
         )
@@ -184,39 +203,43 @@ class _Check:
                 yield from self._members(place, member, allowed)
 
     def _headers(
-        self, where: str, headers: Mapping[str, str], allowed: tuple[str, ...], ours: Set[str] = _OURS
-    ) -> Iterator[_Mistake]:
+        self,
+        where: str,
+        headers: Mapping[str, str],
+        allowed: tuple[str, ...],
+        ours: Set[str] = _RESERVED_HEADERS,
+    ) -> Iterator[_LineError]:
         yield from self._members(where, headers, allowed)
         for name, text in headers.items():
             if name.lower() in ours:
-                yield self._wrong(
+                yield self._error(
                     f"{where}.{name}",
                     f"заголовок {name} пишет сам medmost",
                     f"medmost itself writes the header {name}",
                 )
             elif not (name + text).isprintable() or not name.isascii() or " " in name or ":" in name:
-                yield self._wrong(f"{where}.{name}", "это не заголовок", "this is no header")
+                yield self._error(f"{where}.{name}", "это не заголовок", "this is no header")
 
-    def _names(self, where: str, text: str, allowed: tuple[str, ...]) -> Iterator[_Mistake]:
+    def _names(self, where: str, text: str, allowed: tuple[str, ...]) -> Iterator[_LineError]:
         for name in names_in(text):
             if name not in allowed:
                 ru, en = guess(name, allowed)
-                yield self._wrong(
+                yield self._error(
                     where,
                     f"здесь нет имени {{{name}}}{ru}",
                     f"there is no name {{{name}}} here{en}",
-                    (f"{{{one}}}" for one in allowed),
+                    (f"{{{placeholder}}}" for placeholder in allowed),
                 )
 
-    # ------------------------------------------------------------ words that belong together
-    def _login(self) -> Iterator[_Mistake]:
+    # Keyword combinations
+    def _login(self) -> Iterator[_LineError]:
         login = self._system.login
         if login.by in ("client credentials", "session", "esia") and login.at is None:
             ru, en = f"для входа «{login.by}» нужно слово at", f'login "{login.by}" needs `at`'
-            yield self._wrong("$.login", ru, en)
+            yield self._error("$.login", ru, en)
         sent, token = login.body or login.form or login.headers, login.token or login.cookie
         if login.by == "session" and not (sent and token):
-            yield self._wrong(
+            yield self._error(
                 "$.login",
                 "для входа session нужно, что отправить (body, form или headers) "
                 "и где взять токен (token или cookie)",
@@ -224,18 +247,18 @@ class _Check:
                 "(`token` or `cookie`)",
             )
 
-    def _pages(self) -> Iterator[_Mistake]:
-        words = self._system.list
-        names, pages = {*names_in_body(words.ask)}, words.pages
-        wanted = ("since",) if isinstance(pages.size, int) or pages.by == "whole" else ("since", "size")
-        for name in wanted:
+    def _pages(self) -> Iterator[_LineError]:
+        config = self._system.list
+        names, pages = {*names_in_body(config.ask)}, config.pages
+        required = ("since",) if isinstance(pages.size, int) or pages.by == "whole" else ("since", "size")
+        for name in required:
             if name not in names:
-                yield self._wrong("$.list.ask", f"в вопросе нет {{{name}}}", f"nothing asks with {{{name}}}")
+                yield self._error("$.list.ask", f"в вопросе нет {{{name}}}", f"nothing asks with {{{name}}}")
         if pages.by == "whole":
             return
         if pages.by == "border":
             if not names & {"page", "offset"}:
-                yield self._wrong(
+                yield self._error(
                     "$.list.ask",
                     "страницам by: border нужно {page} или {offset}",
                     "pages by `border` need {page} or {offset}",
@@ -243,55 +266,59 @@ class _Check:
             return
         if pages.at is None:
             ru, en = f"страницам by: {pages.by} нужно at", f"pages by `{pages.by}` need `at`"
-            yield self._wrong("$.list.pages", ru, en)
-        if pages.by == "token" and "token" not in names_in_body(words.next):
-            yield self._wrong("$.list", "в next нет {token}", "`next` does not ask with {token}")
+            yield self._error("$.list.pages", ru, en)
+        if pages.by == "token" and "token" not in names_in_body(config.next):
+            yield self._error("$.list", "в next нет {token}", "`next` does not ask with {token}")
 
-    def _writes(self) -> Iterator[_Mistake]:
+    def _writes(self) -> Iterator[_LineError]:
         record = self._system.record
         for name in ("change", "delete"):
             write = getattr(self._system, name)
-            said = {*names_in_body(write.headers), *names_in_body(write.body), *names_in_body(write.ask)}
+            placeholders = {
+                *names_in_body(write.headers),
+                *names_in_body(write.body),
+                *names_in_body(write.ask),
+            }
             if "version" in record.sent and name == "change":
-                said.add("version")
-            if write.guard is None and not said & {"version", "tag"}:
-                yield self._wrong(
+                placeholders.add("version")
+            if write.guard is None and not placeholders & {"version", "tag"}:
+                yield self._error(
                     f"$.{name}",
                     "запись не проверяет версию: нужно {version}, {tag} или guard: read",
                     "the write checks no version: it needs {version}, {tag} or `guard: read`",
                 )
-            if "tag" in said and record.version.tag is None and record.version.order != "time":
-                yield self._wrong(
+            if "tag" in placeholders and record.version.tag is None and record.version.order != "time":
+                yield self._error(
                     f"$.{name}", "{tag} не описан в record.version", "record.version tells no `tag`"
                 )
         if self._system.create.guard is not None:
-            yield self._wrong(
+            yield self._error(
                 "$.create.guard", "до создания читать нечего", "there is nothing to read before a create"
             )
 
-    def _bulk(self) -> Iterator[_Mistake]:
-        """A write among many is as safe as one alone: it names its record, its version and its key."""
+    def _bulk(self) -> Iterator[_LineError]:
+        """Check that a bulk write includes its record, version and idempotency key, like a single write."""
         bulk = self._system.bulk
         if bulk is None:
             return
-        held = {*names_in_body(bulk.change or {})}
-        wanted = {
+        used = {*names_in_body(bulk.change or {})}
+        required = {
             "body": (bulk.body, {"writes"}),
             "create": (bulk.create, {"key", "record"}),
-            "change": (bulk.change, {"id", "key", "record"} | ({"version", "tag"} & held or {"version"})),
+            "change": (bulk.change, {"id", "key", "record"} | ({"version", "tag"} & used or {"version"})),
         }
-        for word, (body, names) in wanted.items():
+        for keyword, (body, names) in required.items():
             for name in sorted(names - {*names_in_body(body)}) if body is not None else ():
-                yield self._wrong(f"$.bulk.{word}", f"нет {{{name}}}", f"{{{name}}} is missing")
+                yield self._error(f"$.bulk.{keyword}", f"нет {{{name}}}", f"{{{name}}} is missing")
 
-    def _find(self) -> Iterator[_Mistake]:
+    def _find(self) -> Iterator[_LineError]:
         find, record = self._system.find, self._system.record
         if find.origin is not None and record.origin is None:
-            yield self._wrong("$.find.origin", "в record нет origin", "`record` tells no `origin`")
+            yield self._error("$.find.origin", "в record нет origin", "`record` tells no `origin`")
         if find.key is None:
             return
         if find.key.method == "GET" and (find.key.body is not None or find.key.form or not find.key.fields):
-            yield self._wrong(
+            yield self._error(
                 "$.find.key.method",
                 "ключ — это номер полиса, он не пишется в адрес; по GET ищут только параметрами из fields, "
                 "в которых нет ничего личного",
@@ -300,59 +327,59 @@ class _Check:
                 ("POST",),
             )
         elif find.key.method == "POST" and (find.key.body is None) == (not find.key.form):
-            yield self._wrong(
+            yield self._error(
                 "$.find.key", "нужно одно из двух: body или form", "one of `body` and `form` is needed"
             )
         if isinstance(find.key.body, dict) and "key" not in names_in_body(find.key.body):
-            yield self._wrong("$.find.key.body", "в body нет {key}", "`body` does not hold {key}")
-        for word in ("form", "fields"):
-            for kind, members in getattr(find.key, word).items():
+            yield self._error("$.find.key.body", "в body нет {key}", "`body` does not hold {key}")
+        for keyword in ("form", "fields"):
+            for kind, members in getattr(find.key, keyword).items():
                 for member, text in members.items():
                     for place in names_in(text):
                         if paths.parse(place) is None:
-                            where = f"$.find.key.{word}.{kind}.{member}"
-                            yield self._wrong(where, f"«{place}» — не путь", f'"{place}" is not a path')
+                            where = f"$.find.key.{keyword}.{kind}.{member}"
+                            yield self._error(where, f"«{place}» — не путь", f'"{place}" is not a path')
 
-    def _deletes(self) -> Iterator[_Mistake]:
+    def _deletes(self) -> Iterator[_LineError]:
         system = self._system
         if system.read.gone and system.tombstones is None and system.record.deleted is None:
-            yield self._wrong(
+            yield self._error(
                 "$.read.gone",
                 "версию удалённой записи показывает tombstones, а его нет",
                 "`tombstones` shows the version of a deleted record, and there is none",
             )
 
-    def _added(self) -> Iterator[_Mistake]:
-        """Checks what medmost adds to records: by names that differ, and not beside `references`."""
+    def _added(self) -> Iterator[_LineError]:
+        """Check that the members added under `medmost` are unique and not combined with `references`."""
         names: set[str] = set()
-        for word in ("ids", "times", "signs"):
-            for name in getattr(self._system, word):
+        for keyword in ("ids", "times", "signs"):
+            for name in getattr(self._system, keyword):
                 if self._system.references:
-                    ru = f"references для серверов FHIR, {word} для остальных: нужно что-то одно"
-                    en = f"`references` are for FHIR servers, `{word}` for others: one of them is needed"
-                    yield self._wrong(f"$.{word}.{name}", ru, en)
+                    ru = f"references для серверов FHIR, {keyword} для остальных: нужно что-то одно"
+                    en = f"`references` are for FHIR servers, `{keyword}` for others: one of them is needed"
+                    yield self._error(f"$.{keyword}.{name}", ru, en)
                 elif name in names or "." in name:
-                    yield self._wrong(
-                        f"$.{word}.{name}",
+                    yield self._error(
+                        f"$.{keyword}.{name}",
                         f"имя «{name}» занято или содержит точку",
                         f'the name "{name}" is taken or holds a point',
                     )
                 names.add(name)
 
-    def _meanings(self) -> Iterator[_Mistake]:
+    def _meanings(self) -> Iterator[_LineError]:
         owners: dict[str, str] = {}
         for meaning, entries in self._system.errors.means.items():
-            for number, entry in enumerate(entries):
+            for index, entry in enumerate(entries):
                 if (other := owners.setdefault(str(entry), meaning)) != meaning:
-                    where = f"$.errors.means.{meaning}[{number}]"
+                    where = f"$.errors.means.{meaning}[{index}]"
                     ru, en = f"«{entry}» уже значит {other}", f'"{entry}" means {other} already'
-                    yield self._wrong(where, ru, en)
+                    yield self._error(where, ru, en)
 
 
 def _is_time_zone(name: str) -> bool:
     try:
         ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):  # no such file, a path that leads out, a folder
+    except (ZoneInfoNotFoundError, ValueError, OSError):  # unknown zone, path traversal or a directory
         return False
     return True
 
@@ -372,8 +399,8 @@ def _texts(value: Any, type_: Type, where: str, what: str) -> Iterator[tuple[str
                     getattr(value, field.name), field.type, f"{where}.{field.encode_name}", what
                 )
         case VarTupleType(item_type=item) if isinstance(value, tuple):
-            for number, one in enumerate(value):
-                yield from _texts(one, item, f"{where}[{number}]", what)
+            for index, one in enumerate(value):
+                yield from _texts(one, item, f"{where}[{index}]", what)
         case DictType(key_type=key) if isinstance(value, dict):
             for name in value:
                 yield from _texts(name, key, where, what)

@@ -1,8 +1,9 @@
-"""The language of `systems/*.yaml`: a closed set of words that says how a system speaks, without scripts.
+"""The schema of `systems/*.yaml`, which describes a system's API declaratively.
 
-A *place* is a path of the mapping language (domain.paths), or `header NAME` for a header of the answer. A
-*sign* is a place that shows something, or values at places. Braces hold names, such as `{since}`: what each
-word may name stands in `check.py`. A parameter whose value nobody has is left out.
+A `Place` is a path in the mapping language (domain.paths), or `header NAME` for a response header. A `Sign`
+is a condition: either a path that must have a value, or the expected values of paths. Placeholders such as
+`{since}` are written in braces, and `check.py` lists those that each keyword allows. A parameter without a
+value is omitted.
 """
 
 from __future__ import annotations
@@ -19,24 +20,24 @@ from medmost.domain.errors import Meaning
 from medmost.systems.adapter.paths import Value, place_reader
 from medmost.systems.error_mapping import Complaint
 
-_WORDED = re.compile(r"([1-5]\d\d) (.+)", re.DOTALL)
+_STATUS_WITH_TEXT = re.compile(r"([1-5]\d\d) (.+)", re.DOTALL)
 
 WHOLE = "."
-"""In place of a place: the answer itself."""
+"""The path that refers to the entire response body."""
 Word = Annotated[str, Meta(min_length=1)]
 Place = Annotated[str, Meta(min_length=1, extra={"is": "place"})]
 Address = Annotated[str, Meta(min_length=1, extra={"is": "address"})]
 Method = Literal["GET", "POST", "PUT", "PATCH", "DELETE"]
 Sign = Place | dict[Place, Value | tuple[Value, ...]]
 Entry = int | str
-"""A status, a code of the system, or a status with words that the reason holds, such as `409 HAPI-0989`."""
+"""An HTTP status, a system's error code, or a status and part of the reason, such as `409 HAPI-0989`."""
 Body = dict[str, Any]
-"""What a request carries: a name alone in its braces keeps its type."""
+"""A request template. A string that is a single placeholder preserves the type of its value."""
 OwnWord = Literal["id", "version", "origin"]
 
 
 def _statuses_in(entries: tuple[Entry, ...]) -> tuple[int, ...]:
-    """Returns those entries that can be a status."""
+    """Return the entries that are valid HTTP status codes."""
     return tuple(entry for entry in entries if isinstance(entry, int) and 100 <= entry <= 599)
 
 
@@ -53,7 +54,7 @@ def _messages(value: Any, name: str = "", *, lists: bool = False) -> Iterator[tu
 
 
 class Words(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
-    """A group of words; any other word in it is a mistake."""
+    """The base class for a section of the file. Unknown keywords are rejected."""
 
 
 class Title(Words, frozen=True):
@@ -70,30 +71,30 @@ class Login(Words, frozen=True):
 
     by: Literal["none", "client credentials", "basic", "fixed token", "session", "esia", "smart"]
     at: Address | None = None
-    body: Body | None = None  # session: what is sent, with {client_id} and {client_secret}
-    # the same as a form; to `client credentials` it adds parameters, such as `scope`
+    body: Body | None = None  # session: the login request, with {client_id} and {client_secret}
+    # The same as a form. For `client credentials`, additional parameters such as `scope`.
     form: dict[str, Word] = {}
-    # session: the same as headers; {basic} is name and password as Basic has them
+    # session: the login request headers. {basic} is the Basic encoding of the credentials.
     headers: dict[str, Word] = {}
-    token: Place | None = None  # session: where the answer holds the token
-    cookie: Word | None = None  # session: the cookie that is the token
-    seconds: Place | None = None  # session: where the answer holds the token's life
-    header: Word | None = None  # the header that carries the token as it is, in place of Authorization
-    key_id: Word | None = None  # smart: the `kid` under which the server knows the public key
-    scheme: Word | None = None  # the word before the token, in place of Bearer
-    # codes of a refusal that say that the token counts no more; a 401 says so anyway
+    token: Place | None = None  # session: the path of the token in the response
+    cookie: Word | None = None  # session: the cookie that contains the token
+    seconds: Place | None = None  # session: the path of the token lifetime in the response
+    header: Word | None = None  # the header for the raw token, instead of Authorization
+    key_id: Word | None = None  # smart: the `kid` of the public key registered on the server
+    scheme: Word | None = None  # the authentication scheme, instead of Bearer
+    # Error codes that indicate an expired token, in addition to status 401.
     expired: tuple[Entry, ...] = ()
 
 
 class Version(Words, frozen=True):
     at: Place
     order: Literal["number", "time"] = "number"
-    tag: Place | None = None  # what a condition names where that is not the version
+    tag: Place | None = None  # the value for preconditions, if it differs from the version
 
 
 class Changed(Words, frozen=True):
     at: Place
-    by: Place | None = None  # where the record names who has changed it
+    by: Place | None = None  # the path of the last change's author
     form: Literal[
         "time ISO",
         "time UTC",
@@ -104,12 +105,12 @@ class Changed(Words, frozen=True):
         "seconds since 1970",
         "milliseconds since 1970",
     ] = msgspec.field(name="as", default="time ISO")
-    zone: Word = "Europe/Moscow"  # of times that do not say theirs
+    zone: Word = "Europe/Moscow"  # for timestamps without a time zone
 
 
 class RecordId(Words, frozen=True):
     at: Place
-    # as requests carry it in their body
+    # The type of the ID in request bodies.
     form: Literal["text", "number"] = msgspec.field(name="as", default="text")
 
 
@@ -119,9 +120,9 @@ class Record(Words, frozen=True):
     id: Place | RecordId
     version: Version
     changed: Changed
-    origin: Place | None = None  # our mark in what we create
+    origin: Place | None = None  # the origin ID in records that medmost creates
     deleted: Sign | None = None
-    sent: tuple[OwnWord, ...] = ()  # own words that a change has to hold
+    sent: tuple[OwnWord, ...] = ()  # metadata that an update must include
 
     @property
     def id_at(self) -> str:
@@ -137,28 +138,28 @@ class Pages(Words, frozen=True):
     by: Literal["token", "link", "border", "whole"]
     at: Place | None = None
     total: Place | None = None
-    # where the answer says how many rows a page has; a number: it is always so many
+    # The path of the page size in the response, or a fixed page size.
     size: Place | int | None = None
-    more: Sign | None = None  # what an answer shows where another page follows
-    count: Place | None = None  # how many pages there are
-    first: Literal[0, 1] = 0  # the number of the first page, or of the first row
+    more: Sign | None = None  # true if another page follows
+    count: Place | None = None  # the number of pages
+    first: Literal[0, 1] = 0  # the index of the first page or row
 
 
 class ListWords(Words, frozen=True):
     ask: Body
-    items: Place  # WHOLE: the answer itself is the list
+    items: Place  # WHOLE if the response body is the list
     pages: Pages
-    method: Method = "GET"  # POST carries what is asked in its body
+    method: Method = "GET"  # POST sends the parameters in the body
     at: Address = "{records}"
     next: Body = {}
-    # what {since} is in the first pass, where its parameter holds other conditions and must not be left out
+    # The value of {since} in the first cycle, if its parameter has other filters and cannot be omitted.
     since: Literal[1970] | None = None
-    record: Place | None = None  # where an item holds its record
-    skip: Sign | None = None  # items that are no record of the list
-    rows: Literal["whole", "short"] = "whole"  # short: each record is read by its id
-    order: Literal["changed", "any"] = "changed"  # any: the list is not sorted by the time of change
-    clock: Place | None = None  # else the Date header
-    empty: tuple[Entry, ...] = ()  # how the system says that a list or a search has found nothing
+    record: Place | None = None  # the path of the record within an item
+    skip: Sign | None = None  # matches items that are not records of the list
+    rows: Literal["whole", "short"] = "whole"  # short: each record is fetched by ID
+    order: Literal["changed", "any"] = "changed"  # any: the list is not sorted by modification time
+    clock: Place | None = None  # the server time; defaults to the Date header
+    empty: tuple[Entry, ...] = ()  # statuses or codes that indicate an empty result
 
 
 class Tombstones(Words, frozen=True):
@@ -168,7 +169,7 @@ class Tombstones(Words, frozen=True):
     ask: Body
     items: Place
     id: Place
-    version: Place | None = None  # without it a record that comes back under its id is not noticed
+    version: Place | None = None  # without it, a record restored under the same ID is not detected
     method: Method = "GET"
     where: dict[Place, Value | tuple[Value, ...]] = {}
     next: Place | None = None
@@ -177,18 +178,18 @@ class Tombstones(Words, frozen=True):
 class Request(Words, frozen=True, dict=True):
     method: Method | None = None
     at: Address | None = None
-    ask: dict[str, Word] = {}  # parameters of the address
+    ask: dict[str, Word] = {}  # query parameters
     headers: dict[str, Word] = {}
     body: Body | None = None  # `{record}` is the record
 
 
 class Read(Request, frozen=True):
-    missing: tuple[Entry, ...] = (404,)  # nothing is known under this id, which is never a delete
+    missing: tuple[Entry, ...] = (404,)  # the ID is unknown, which is never treated as a deletion
     gone: tuple[Entry, ...] = ()  # the record was deleted
 
     @cached_property
     def understood(self) -> tuple[int, ...]:
-        """The statuses that are no error."""
+        """The statuses that are not errors."""
         return (200, *_statuses_in((*self.missing, *self.gone)))
 
 
@@ -196,23 +197,23 @@ class SignedDocument(Read, frozen=True):
     """Where the system hands over the signed file of a record: places in the answer, each with base64."""
 
     file: Place = "file"
-    doctor: Place = "signatures.doctor"  # a detached CMS, as the next one
+    doctor: Place = "signatures.doctor"  # both signatures are detached CMS
     organization: Place = "signatures.organization"
 
 
 class Write(Request, frozen=True):
-    later: tuple[int, ...] = ()  # accepted: the result comes with a later pass
+    later: tuple[int, ...] = ()  # accepted; a later polling cycle reports the result
     missing: tuple[Entry, ...] = ()
-    guard: Literal["read"] | None = None  # the system checks no condition, so we read before we write
+    guard: Literal["read"] | None = None  # the system has no preconditions, so read before writing
 
     @cached_property
     def understood(self) -> tuple[int, ...]:
-        """The statuses that are no error."""
+        """The statuses that are not errors."""
         return (200, 201, 204, *self.later, *_statuses_in(self.missing))
 
 
 class Create(Write, frozen=True):
-    id: Place | None = None  # where the answer holds the new record's id and nothing else of it
+    id: Place | None = None  # the path of the new ID, if the response contains only the ID
 
 
 class Change(Write, frozen=True):
@@ -223,21 +224,21 @@ class Bulk(Words, frozen=True):
     """One call for many writes. The system answers each of them, in the order in which they were sent."""
 
     at: Address
-    most: Annotated[int, Meta(ge=2)]  # writes in one call
-    body: Body  # with {writes}, the list of them
-    answers: Place  # where the answer lists what came of each write
-    create: Body | None = None  # one write of the list, with the names that `create` and `change` may use
+    most: Annotated[int, Meta(ge=2)]  # the maximum number of writes per request
+    body: Body  # includes {writes}, the list of writes
+    answers: Place  # the path of the result list in the response
+    create: Body | None = None  # one list item, with the placeholders of `create` or `change`
     change: Body | None = None
-    status: Place = "status"  # where one of the answers holds its status
+    status: Place = "status"  # the path of the status in a result
     record: Place = "record"
-    refusal: Place | None = None  # where it holds what `errors` reads; without it the answer itself does
+    refusal: Place | None = None  # the path of the body that `errors` reads; defaults to the result
 
 
 class FindByOrigin(Words, frozen=True):
     ask: Body
     method: Literal["GET", "POST"] = "GET"
     at: Address = "{records}"
-    items: Place | None = None  # where it is not as in `list`
+    items: Place | None = None  # defaults to `list.items`
 
 
 class FindByKey(Words, frozen=True):
@@ -249,13 +250,13 @@ class FindByKey(Words, frozen=True):
     at: Address = "{records}"
     method: Literal["GET", "POST"] = "POST"
     body: Literal["key"] | Body | None = None  # with {key}
-    fields: dict[str, dict[str, Word]] = {}  # kind -> members of {key}, with places of the record in braces
+    fields: dict[str, dict[str, Word]] = {}  # kind -> members of {key}, with record paths in braces
     form: dict[str, dict[str, Word]] = {}  # the same, sent as a form
     items: Place | None = None
     personal_data_in_url: bool = False  # allows a GET search by policy number, which access logs may record
 
     def finds(self, kind: str) -> bool:
-        """Is there a way to find records of this kind?"""
+        """Return whether a search is defined for this kind."""
         if self.method == "GET":
             return kind in self.fields
         return self.body is not None or kind in self.fields or kind in self.form
@@ -278,7 +279,7 @@ class Errors(Words, frozen=True):
     """Where a refusal holds its code, its sentence and the field complained about, and what codes mean."""
 
     code: tuple[Place, ...] = ()
-    reason: Place | tuple[Place, ...] = ()  # the texts at all of these places are joined
+    reason: Place | tuple[Place, ...] = ()  # the messages at all of these paths are joined
     means: dict[Meaning, tuple[Entry, ...]] = {}
     field: Place | None = None
 
@@ -303,32 +304,29 @@ class Errors(Words, frozen=True):
         return Complaint(code, reason, field, self.meaning(status, code, reason))
 
     def meaning(self, status: int, code: str, reason: str) -> Meaning | None:
-        """Returns what the engine makes of a refusal.
-
-        A code is more exact than words, and words than a status.
-        """
+        """Classify a rejection. A code takes precedence over a message, and a message over a status."""
 
         def worded(entry: Entry) -> bool:
-            match = _WORDED.fullmatch(entry) if isinstance(entry, str) else None
+            match = _STATUS_WITH_TEXT.fullmatch(entry) if isinstance(entry, str) else None
             return match is not None and int(match[1]) == status and match[2] in reason
 
         tests = (lambda entry: str(entry) == code, worded, lambda entry: entry == status)
-        entries = [(meaning, entry) for meaning, listed in self.means.items() for entry in listed]
+        entries = [(meaning, entry) for meaning, candidates in self.means.items() for entry in candidates]
         return next((meaning for test in tests for meaning, entry in entries if test(entry)), None)
 
 
 class Reference(Words, frozen=True):
-    identifier: Word  # the system of the identifier by which our kinds name the resource
-    shows: tuple[Word, ...] = ()  # members of the resource that the kinds read beside it
+    identifier: Word  # the identifier system that the mappings use for the resource
+    shows: tuple[Word, ...] = ()  # additional members of the resource that the mappings read
 
 
 class NamedRecord(Words, frozen=True):
     """How records name another one by its id: a visit its patient, a doctor or a clinic."""
 
-    id: Place  # where the id stands; an address that ends with it counts as well
-    of: Word  # the collection of the named record
-    shows: Place  # where the named record shows the number by which our kinds know it
-    writes: Place | None = None  # where a write has the id, if elsewhere
+    id: Place  # the path of the ID, or of a URL that ends with it
+    of: Word  # the collection of the referenced record
+    shows: Place  # the path of the referenced record's number, which the mappings use
+    writes: Place | None = None  # the path of the ID in a write, if it differs
 
 
 class DividedTime(Words, frozen=True):
@@ -372,20 +370,20 @@ class SystemFile(Words, frozen=True):
     headers: dict[str, Word] = {}
     accepts: Word = "application/json"
     answer: AnswerWords = AnswerWords()
-    collections: dict[str, Word] | None = None  # the kinds it keeps; without it all, named as their files say
-    references: dict[str, Word | Reference] = {}  # resource -> the identifier by which our kinds name it
+    collections: dict[str, Word] | None = None  # the supported kinds; defaults to all, with default names
+    references: dict[str, Word | Reference] = {}  # resource -> the identifier that the mappings use
     fhir: FhirOptions | None = None
-    ids: dict[str, NamedRecord] = {}  # name under `medmost` -> the record that is named there by its id
-    times: dict[str, DividedTime] = {}  # name under `medmost` -> where its day and its hour stand
-    signs: dict[str, dict[str, Sign]] = {}  # name under `medmost` -> value -> its sign; the first that holds
+    ids: dict[str, NamedRecord] = {}  # name under `medmost` -> a reference by ID
+    times: dict[str, DividedTime] = {}  # name under `medmost` -> the paths of its date and time
+    signs: dict[str, dict[str, Sign]] = {}  # name under `medmost` -> value -> condition; first match wins
     tombstones: Tombstones | None = None
     webhooks: Webhooks | None = None
-    environment: Literal["shown", "not shown"] = "shown"  # does it name its environment, as our stand does?
+    environment: Literal["shown", "not shown"] = "shown"  # whether the system reports its environment
     wrapped: dict[Literal["request"], Literal["orders"]] = msgspec.field(
         default_factory=lambda: {"request": "orders"}
     )
-    """Kinds that a class of medmost completes, at the side of Gosuslugi only."""
-    python: str = ""  # `package.module:Class`, where a class speaks to the system (`ClassFile`)
+    """Kinds that need additional built-in code. Only valid on the Gosuslugi side."""
+    python: str = ""  # `package.module:Class` of a custom connector (`ClassFile`)
 
 
 class ClassFile(Words, frozen=True):
@@ -399,7 +397,7 @@ class ClassFile(Words, frozen=True):
     environment: Literal["shown", "not shown"] = "shown"
 
     def described(self) -> SystemFile:
-        """Returns the file that the rest of medmost reads; nobody calls by its addresses."""
+        """Return an equivalent `SystemFile` for the rest of medmost. Its URLs are never called."""
         key = FindByKey(body="key")
         return SystemFile(
             system=self.system,

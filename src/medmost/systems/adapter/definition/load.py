@@ -1,4 +1,4 @@
-"""Finds and loads the file of a system: the configuration's own before the shipped one."""
+"""Loading of system definitions. A file in the configuration overrides the built-in file."""
 
 from __future__ import annotations
 
@@ -14,14 +14,11 @@ from medmost.systems.adapter.definition.check import errors_in
 from medmost.systems.adapter.definition.language import ClassFile, SystemFile
 
 SHIPPED = Path(__file__).parents[2]
-"""The folder of the files that come with medmost."""
+"""The directory of the built-in definitions."""
 
 
 def load_system(path: Path) -> SystemFile:
-    """Returns the file as the language has it.
-
-    Raises one Fatal MM-SYSTEM-… that tells every mistake in it.
-    """
+    """Parse and validate a definition. Raises a single Fatal MM-SYSTEM-… that lists all errors."""
     located = Located(path, SYSTEM_FILE)
     if "extends" in located.plain:
         _extend(located)
@@ -69,7 +66,7 @@ def _of_class(located: Located) -> SystemFile:
 
 @cache
 def shipped(name: str) -> SystemFile:
-    """Returns the file of that name that comes with medmost."""
+    """Return the built-in definition with this name."""
     return load_system(SHIPPED / f"{name}.yaml")
 
 
@@ -78,19 +75,19 @@ def shipped_names() -> list[str]:
 
 
 def find_system(name: str, folder: Path | None) -> SystemFile:
-    """Returns the system of that name: from `folder`, the configuration's `systems/`, else the shipped one.
+    """Return the definition from `folder` (the configuration's `systems/`), or else the built-in one.
 
-    Raises Fatal MM-SYSTEM-… for a file with mistakes, MM-SYSTEM-UNKNOWN where there is none.
+    Raises Fatal MM-SYSTEM-… if the file is invalid, and MM-SYSTEM-UNKNOWN if it does not exist.
     """
-    own = folder / f"{name}.yaml" if folder is not None else None
-    if own is not None and own.is_file():
-        return load_system(own)
+    custom = folder / f"{name}.yaml" if folder is not None else None
+    if custom is not None and custom.is_file():
+        return load_system(custom)
     if name in shipped_names():
         return shipped(name)
-    own_names = [path.stem for path in folder.glob("*.yaml")] if folder is not None else []
-    listed = ", ".join(sorted({*shipped_names(), *own_names}))
+    custom_names = [path.stem for path in folder.glob("*.yaml")] if folder is not None else []
+    available = ", ".join(sorted({*shipped_names(), *custom_names}))
     raise Fatal(
         "MM-SYSTEM-UNKNOWN",
-        f"systems.toml: нет системы «{name}», допустимо: {listed}",
-        f'systems.toml: there is no system "{name}", allowed: {listed}',
+        f"systems.toml: нет системы «{name}», допустимо: {available}",
+        f'systems.toml: there is no system "{name}", allowed: {available}',
     )

@@ -1,0 +1,1 @@
+"""Pagination strategies for reading a system's record lists."""

@@ -1,4 +1,4 @@
-"""Reads a list that is asked for by change time and page number, and goes on after a restart."""
+"""Resumable pagination by modification time and page number."""
 
 from __future__ import annotations
 
@@ -15,108 +15,114 @@ from medmost.systems.contract import Cursor, Page
 
 
 class PagesByBorder:
-    """A cursor is `{"after", "number"}` between passes:
-    the system's clock when the last pass began, and a count.
+    """A paginator that resumes from the last timestamp.
 
-    Within a pass it is `{"from", "page", "row", "size", "started", "number"}`, a position of the walk. The
-    count tells two passes apart that began in the same second: one may have been absorbed and the other not.
-    `deletes` is there where deletes have a list of their own: since when the pass asks for them at its end.
+    Between polling cycles, the cursor is `{"after", "number"}`: the server time at which the last cycle
+    started, and a counter. During a cycle, it is the scan position `{"from", "page", "row", "size",
+    "started", "number"}`. The counter distinguishes two cycles that started in the same second, of which only
+    one may have been ingested. If deletions have their own list, `deletes` is the time since which they are
+    requested at the end of the cycle.
     """
 
     def __init__(self, lists: Lists) -> None:
         self._lists = lists
 
     async def pages(self, kind: str, cursor: Cursor | None, *, chase: bool = False) -> AsyncIterator[Page]:
-        """Yields the pages of one pass.
+        """Yield the pages of one polling cycle.
 
-        It ends once it is past the moment it began; with `chase` at the very end.
+        The cycle ends after it passes its own start time or, with `chase`, at the end of the list.
         """
         lists = self._lists
-        begun, size = lists.clock.monotonic(), lists.page_size
+        start_time, size = lists.clock.monotonic(), lists.page_size
         fetch = self._fetch(kind)
         position, number, deletes = self._position(cursor)
         if position.started is None and position.border is not None:
             first = await fetch(position.border, 0, size)
-            if lost := lists.their_time.set_back(kind, first.time):
-                position = Position(border=position.border - lost)
+            if clock_step := lists.their_time.set_back(kind, first.time):
+                position = Position(border=position.border - clock_step)
                 deletes = position.border
             else:
                 fetch = _primed(first, fetch)
         total: int | None = None
-        async for records, after, counted in walk(fetch, position, size, chase=chase, side=lists.side):
-            total = counted if counted is not None else total
+        async for records, after, page_total in walk(fetch, position, size, chase=chase, side=lists.side):
+            total = page_total if page_total is not None else total
             deleted: list[Observation] = []
             if after.done and not chase:
                 deleted = await lists.deleted_since(kind, deletes)
                 if after.started is not None:
-                    lists.their_time.finished(kind, after.started, begun)
+                    lists.their_time.finished(kind, after.started, start_time)
             yield page_of([*records, *deleted], self._cursor(after, number, deletes), total)
 
     def position_at(self, at: datetime) -> Cursor:
         return {"after": self._lists.form.text(at)}
 
     def _fetch(self, kind: str) -> Fetch:
-        """Returns what reads a page for the walk.
+        """Return the function that fetches a page for the scan.
 
-        To the walk a list that is not sorted by time is one moment that holds all rows: it goes by numbers
-        there, and looks after each page whether the rows before it stand where they stood.
+        An unsorted list is presented as if all rows had the same timestamp. The scan then uses page numbers
+        and verifies after each page that the earlier rows have not shifted.
         """
-        lists, words = self._lists, self._lists.words
+        lists, config = self._lists, self._lists.words
 
         async def fetch(since: datetime | None, page: int, size: int) -> Listing:
-            one_row = page if size == 1 and isinstance(words.pages.size, int) else None
-            if one_row is not None:  # the system gives whole pages only
+            one_row = page if size == 1 and isinstance(config.pages.size, int) else None
+            if one_row is not None:  # the system has a fixed page size
                 page, size = page // lists.page_size, lists.page_size
             values = {
                 "since": None if since in (None, BEGINNING) else lists.form.write(since),
-                "page": page + words.pages.first,
-                "offset": page * size + words.pages.first,
+                "page": page + config.pages.first,
+                "offset": page * size + config.pages.first,
                 "size": size,
             }
-            shown = await lists.page(kind, words.ask, values, lists.end())
-            if words.order == "changed" and words.pages.by != "whole":
-                rows = lists.timed(shown.rows)
+            list_page = await lists.page(kind, config.ask, values, lists.end())
+            if config.order == "changed" and config.pages.by != "whole":
+                rows = lists.timed(list_page.rows)
                 if (step := lists.form.precision) is not None:  # a page can start only at such a boundary
                     rows = [(row[0] - (row[0] - BEGINNING) % step, *row[1:]) for row in rows]
             else:
-                rows = [(since or BEGINNING, ref, version, one) for _, ref, version, one in shown.rows]
+                rows = [
+                    (since or BEGINNING, ref, version, observation)
+                    for _, ref, version, observation in list_page.rows
+                ]
             if one_row is not None:
-                return Listing(rows[one_row % size :][:1], 1, None, shown.time, more=False)
-            return self._listing(shown, rows, page, size)
+                return Listing(rows[one_row % size :][:1], 1, None, list_page.time, more=False)
+            return self._listing(list_page, rows, page, size)
 
         return fetch
 
-    def _listing(self, shown: ListPage, rows: list[TimedRow], page: int, size: int) -> Listing:
-        """Returns the page, and whether a short one is the last: some systems give fewer rows than asked."""
+    def _listing(self, list_page: ListPage, rows: list[TimedRow], page: int, size: int) -> Listing:
+        """Return the page with its effective size, because some systems return fewer rows than requested."""
         lists, pages = self._lists, self._lists.words.pages
         total, count, page_size = (
-            lists.number(place, shown.body) for place in (pages.total, pages.count, pages.size)
+            lists.number(place, list_page.body) for place in (pages.total, pages.count, pages.size)
         )
         more: bool | None = False if pages.by == "whole" else None
         if count is not None:
             more = page + 1 < count
         elif lists.more is not None:
-            more = bool(lists.more(shown.body))
+            more = bool(lists.more(list_page.body))
         full = size
         if page_size is not None and 0 < page_size < size:
             full = page_size
         elif pages.size is None and 0 < len(rows) < size and (more or (total or 0) > page * size + len(rows)):
             full = len(rows)
-        return Listing(rows, full, total, shown.time, more)
+        return Listing(rows, full, total, list_page.time, more)
 
     def _cursor(self, position: Position, number: int, deletes: datetime | None) -> Cursor:
         text = self._lists.form.text
         border = text(position.border) if position.border is not None else ""
         if position.done or position.started is None:
             return {"after": border, "number": number}
-        place = {"page": position.page, "row": position.row, "size": position.size}
-        own = {"deletes": text(deletes)} if self._lists.tombstones is not None and deletes is not None else {}
-        return {"from": border, "started": text(position.started), **place, "number": number, **own}
+        offsets = {"page": position.page, "row": position.row, "size": position.size}
+        extra = (
+            {"deletes": text(deletes)} if self._lists.tombstones is not None and deletes is not None else {}
+        )
+        return {"from": border, "started": text(position.started), **offsets, "number": number, **extra}
 
     def _position(self, cursor: Cursor | None) -> tuple[Position, int, datetime | None]:
-        """Returns where a pass starts, its number, and since when it asks for deletes.
+        """Return the cycle's start position, its number and the time since which to request deletions.
 
-        A cursor we cannot read starts at the beginning: that costs time and loses nothing.
+        An invalid cursor restarts from the beginning, which is slow but loses no data.
         """
         if cursor is None:
             return Position(border=None), 1, None
@@ -126,17 +132,17 @@ class PagesByBorder:
                 idle = msgspec.convert(cursor, _Idle)
                 border = read(idle.after) - self._lists.overlap
                 return Position(border=border), idle.number + 1, border
-            kept = msgspec.convert(cursor, _UnderWay)
-            border, started = read(kept.border), read(kept.started)
-            deletes = read(kept.deletes) if kept.deletes is not None else None
+            saved = msgspec.convert(cursor, _InProgress)
+            border, started = read(saved.border), read(saved.started)
+            deletes = read(saved.deletes) if saved.deletes is not None else None
         except (ValueError, msgspec.ValidationError):
             return Position(border=None), 1, None
-        position = Position(border=border, started=started, page=kept.page, row=kept.row, size=kept.size)
-        return position, kept.number, deletes
+        position = Position(border=border, started=started, page=saved.page, row=saved.row, size=saved.size)
+        return position, saved.number, deletes
 
 
 def _primed(first: Listing, fetch: Fetch) -> Fetch:
-    """Returns the same list, whose first page was read already."""
+    """Return a fetch function whose first call returns the page that was already fetched."""
     waiting = [first]
 
     async def primed(since: datetime | None, page: int, size: int) -> Listing:
@@ -150,7 +156,7 @@ class _Idle(msgspec.Struct, forbid_unknown_fields=True):
     number: int = 0
 
 
-class _UnderWay(msgspec.Struct, forbid_unknown_fields=True, rename={"border": "from"}):
+class _InProgress(msgspec.Struct, forbid_unknown_fields=True, rename={"border": "from"}):
     border: str
     started: str
     page: int = 0

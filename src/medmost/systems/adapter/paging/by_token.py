@@ -1,7 +1,8 @@
-"""Reads a list whose answers name the next page, by an opaque token or by an address.
+"""Pagination in which each response identifies the next page with an opaque token or a URL.
 
-The order is by change time and a token names a place in it, so a record that changes meanwhile moves behind
-the place and is listed again; none is stepped over. Late commits are what the overlap is for.
+The list is sorted by modification time, and a token is a position in that order. A record that changes during
+the scan moves past that position and is listed again, so no record is skipped. The overlap between cycles
+covers late commits.
 """
 
 from __future__ import annotations
@@ -21,16 +22,16 @@ from medmost.systems.contract import Cursor, Page
 from medmost.systems.error_mapping import page_error, refuses_request
 
 FAILURES = 5
-"""So often in a row the system may fail at one page before its token counts as refused."""
+"""The number of consecutive failures on one page after which its token is considered invalid."""
 _NEXT = re.compile(r'<([^<>]*)>[^,]*;\s*rel="?next"?(?=[;,\s]|$)')
 """The next page in a Link header (RFC 8288)."""
 
 
-class _Place(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A cursor: `since` is the system's time, `token` and `started` are there within a pass only.
+class _TokenCursor(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A cursor. `token` and `started` are set only during a polling cycle.
 
-    Between passes `since` is when the last pass began;
-    within one it is what the pass asked for, None for all.
+    `since` is in server time. Between cycles, it is the start time of the last cycle. During a cycle, it is
+    the lower bound that was requested, or None for all records.
     """
 
     since: str | None = None
@@ -39,37 +40,38 @@ class _Place(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class PagesByToken:
-    """Yields the pages of a pass, each with the cursor after it."""
+    """A paginator that yields the pages of a polling cycle, each with the cursor that follows it."""
 
     def __init__(self, lists: Lists) -> None:
         self._lists = lists
         self._token = place_reader(lists.words.pages.at or "")
-        # kind -> the page token that failed last, how often in a row
+        # Kind -> the last page token that failed, and its number of consecutive failures.
         self._failures: dict[str, tuple[str, int]] = {}
 
     async def pages(self, kind: str, cursor: Cursor | None, *, chase: bool = False) -> AsyncIterator[Page]:
-        """Yields the pages of one pass.
+        """Yield the pages of one polling cycle.
 
-        It ends once it is past the moment it began; with `chase` at the very end. Page tokens may outlive
-        neither a restart of the system nor a day, and each system says so in its own way. So after any
-        refusal of a request with a token the pass begins anew, once: a second refusal ends it. A system that
-        fails at a token again and again (500) refuses it in its own way.
+        The cycle ends after it passes its own start time or, with `chase`, at the end of the list.
+
+        A page token may expire after a day or a server restart, and each system reports this differently.
+        Therefore any rejection of a request with a token restarts the cycle once, and a second rejection ends
+        it. Repeated server errors (500) for one token count as a rejection.
         """
         lists, text = self._lists, self._lists.form.text
-        begun = lists.clock.monotonic()
-        begun_anew = False
+        start_time = lists.clock.monotonic()
+        restarted = False
         since, token, started = self._start(cursor)
-        seen = {token}
+        used_tokens = {token}
         while True:
             try:
                 page, since = await self._next(kind, since, token, fresh=started is None)
             except MedmostError as error:
-                useless = token is not None and (
+                token_rejected = token is not None and (
                     refuses_request(error) or self._always_fails(kind, token, error)
                 )
-                if begun_anew or not useless:
+                if restarted or not token_rejected:
                     raise
-                token, begun_anew = None, True
+                token, restarted = None, True
                 continue
             after = self._after(page, token)
             started = started or page.time
@@ -77,29 +79,29 @@ class PagesByToken:
                 deleted: list[Observation] = []
                 if not chase:
                     deleted = await lists.deleted_since(kind, since)
-                    lists.their_time.finished(kind, started, begun)
+                    lists.their_time.finished(kind, started, start_time)
                 yield page_of([*page.records, *deleted], {"since": text(started)})
                 return
-            if after in seen:
+            if after in used_tokens:
                 raise self._no_new_token()
-            seen.add(after)
+            used_tokens.add(after)
             token = after
             since_text = text(since) if since is not None else None
             yield page_of(page.records, {"since": since_text, "token": token, "started": text(started)})
 
     def _is_past(self, page: ListPage, started: datetime) -> bool:
-        """Does the page reach beyond the moment the pass began? Only a sorted list tells."""
+        """Return whether the page extends past the cycle's start time. Always False for an unsorted list."""
         in_order = self._lists.words.order == "changed"
         return in_order and any(stamp > started for stamp, *_ in self._lists.timed(page.rows[-1:]))
 
     def _always_fails(self, kind: str, token: str, error: MedmostError) -> bool:
-        """Counts failures at one page. Returns whether there were too many; an outage does not count."""
+        """Count a failure on one page and return whether the limit is reached. Outages are not counted."""
         if error.code not in ("MM-SYS-DOWN", "MM-SYS-PAGE") or not (
             isinstance(error, Transient) and error.arrived
         ):
             return False
-        former, failures = self._failures.get(kind, (token, 0))
-        failures = failures + 1 if former == token else 1
+        previous, failures = self._failures.get(kind, (token, 0))
+        failures = failures + 1 if previous == token else 1
         self._failures[kind] = token, failures
         return failures >= FAILURES
 
@@ -109,28 +111,28 @@ class PagesByToken:
     async def _next(
         self, kind: str, since: datetime | None, token: str | None, *, fresh: bool
     ) -> tuple[ListPage, datetime | None]:
-        """Returns the next page, and since when the pass asks: earlier where the clock there was set back."""
+        """Return the next page and the cycle's lower bound, moved earlier if the server clock went back."""
         page = await self._page(kind, since, token)
-        if fresh and since is not None and (lost := self._lists.their_time.set_back(kind, page.time)):
-            since = since - lost
+        if fresh and since is not None and (clock_step := self._lists.their_time.set_back(kind, page.time)):
+            since = since - clock_step
             page = await self._page(kind, since, None)
         return page, since
 
     async def _page(self, kind: str, since: datetime | None, token: str | None) -> ListPage:
-        lists, words = self._lists, self._lists.words
+        lists, config = self._lists, self._lists.words
         values = {
             "since": lists.form.write(since) if since is not None else None,
             "size": lists.page_size,
             "token": token,
         }
         if token is None:
-            return await lists.page(kind, words.ask, values, lists.end())
-        if words.pages.by == "link":
+            return await lists.page(kind, config.ask, values, lists.end())
+        if config.pages.by == "link":
             return await lists.page(kind, {}, values, lists.end(), path=lists.within(token))
-        return await lists.page(kind, words.next, values, lists.end())
+        return await lists.page(kind, config.next, values, lists.end())
 
     def _after(self, page: ListPage, token: str | None) -> str | None:
-        """Returns what names the next page, None after the last one."""
+        """Return the token or URL of the next page, or None after the last page."""
         after: Any = self._token(page.body)
         if isinstance(after, str) and self._lists.words.pages.by == "link" and after.startswith("<"):
             link = _NEXT.search(after)
@@ -143,24 +145,24 @@ class PagesByToken:
         return after
 
     def _no_new_token(self) -> Transient:
-        """A list that leads back to a page of this pass would never end."""
+        """Return the error for a repeated page token, which would cause an infinite loop."""
         side = self._lists.side
         return page_error(side, "the page token is not a new one", "неверный указатель следующей страницы")
 
     def _start(self, cursor: Cursor | None) -> tuple[datetime | None, str | None, datetime | None]:
-        """Returns since, token and start of the pass.
+        """Return the cycle's lower bound, token and start time.
 
-        A cursor that cannot be read starts anew: that loses nothing.
+        An invalid cursor safely causes a full scan.
         """
         if cursor is None:
             return None, None, None
         read = self._lists.form.read
         try:
-            place = msgspec.convert(cursor, _Place)
-            since = read(place.since) if place.since is not None else None
-            started = read(place.started) if place.started is not None else None
+            saved = msgspec.convert(cursor, _TokenCursor)
+            since = read(saved.since) if saved.since is not None else None
+            started = read(saved.started) if saved.started is not None else None
         except (ValueError, msgspec.ValidationError):
             return None, None, None
-        if place.token is None:
+        if saved.token is None:
             return (since - self._lists.overlap if since is not None else None), None, None
-        return since, place.token, started
+        return since, saved.token, started

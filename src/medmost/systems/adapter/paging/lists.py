@@ -1,4 +1,4 @@
-"""Pages of a system's lists, as its file describes them."""
+"""Fetching of list pages according to a system's definition."""
 
 from __future__ import annotations
 
@@ -27,24 +27,24 @@ from medmost.systems.error_mapping import page_error
 from medmost.systems.settings import SystemSettings
 
 TimedRow = tuple[datetime, str, int, Observation | None]
-"""A row that says when its record was changed."""
+"""A row with a known modification time."""
 ReadRecord = Callable[[str, str, float], Awaitable[Observation | None]]
-"""Reads a record by its kind and id until a moment."""
+"""A function that reads a record by kind and ID before a deadline."""
 
 
 class ListPage(msgspec.Struct, frozen=True):
     rows: list[Row]
     body: Doc
-    time: datetime  # the system's clock
+    time: datetime  # the server time
 
     @property
     def records(self) -> list[Observation | None]:
-        """The record of each row; None for one that the state holds in this version."""
+        """The record of each row, or None if this version is already stored."""
         return [row[3] for row in self.rows]
 
 
 class Lists:
-    """Reads pages, and holds what both ways of going through them need."""
+    """A page reader with the state that both pagination strategies share."""
 
     def __init__(
         self,
@@ -56,7 +56,7 @@ class Lists:
         clock: Clock,
         read: ReadRecord,
     ) -> None:
-        """`read`: for a list whose rows say no more than which record has changed."""
+        """Initialize the reader. `read` fetches the full record if the list contains only summaries."""
         self.side = requests.side
         self.words = system.list
         self.form = form.time
@@ -83,40 +83,40 @@ class Lists:
         self.more = sign_reader(more) if more is not None else None
 
     def end(self) -> float:
-        """Until when a page that is asked for now may take."""
+        """Return the deadline for a page that is requested now."""
         return self.clock.monotonic() + self._seconds
 
     async def page(
         self, kind: str, ask: Body, values: Mapping[str, Any], until: float, *, path: str | None = None
     ) -> ListPage:
-        """Returns a page of what is asked; `path`: where the system itself says that the page is."""
-        requests, words = self._requests, self.words
-        if words.since is not None and values.get("since") is None:
+        """Fetch one page. `path` is the page's path, if the system provided it."""
+        requests, config = self._requests, self.words
+        if config.since is not None and values.get("since") is None:
             values = {**values, "since": self.form.write(BEGINNING)}
-        answer = await requests.search(
-            kind, until, at=words.at, method=words.method, ask=ask, values=values, path=path
+        response = await requests.search(
+            kind, until, at=config.at, method=config.method, ask=ask, values=values, path=path
         )
         known = KNOWN.get()
-        page = None if known is None else self._heads.page(answer)
+        page = None if known is None else self._heads.page(response)
         if known is not None and page is not None:
             body, records, heads = page
-            body = requests.with_headers(body, answer)
+            body = requests.with_headers(body, response)
             listed = await self._read_new(kind, records, heads, known, until)
         else:
-            body = requests.page_of(answer)
-            rows = requests.rows(kind, body, words.items, words.record)
-            if words.rows == "whole":
-                listed = _rows_of(await self._whole(kind, rows, until))
+            body = requests.page_of(response)
+            rows = requests.rows(kind, body, config.items, config.record)
+            if config.rows == "whole":
+                listed = _rows_of(await self._observations(kind, rows, until))
             else:
                 listed = _rows_of(await self._read_each(kind, rows, until))
         try:
-            theirs = self._moment(body, answer.headers.get("Date"))
+            server_time = self._server_time(body, response.headers.get("Date"))
         except (TypeError, ValueError):
-            raise self._without_time() from None
-        self.their_time.heard(theirs)
-        return ListPage(listed, body, theirs)
+            raise self._missing_time_error() from None
+        self.their_time.heard(server_time)
+        return ListPage(listed, body, server_time)
 
-    async def _whole(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
+    async def _observations(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
         if self._references.kept:
             rows = await self._references.shown(rows, until)
         return [self._record.observation(kind, row) for row in rows]
@@ -124,7 +124,7 @@ class Lists:
     async def _read_new(
         self, kind: str, records: list[msgspec.Raw], heads: list[Any], known: KnownRecords, until: float
     ) -> list[Row]:
-        """Returns the rows of a page, of which only those are read whole that are not known."""
+        """Return the rows of a page, fully decoding only the records whose version is not yet stored."""
         form = self._head_form
         rows: list[Row] = [
             (form.moment(changed), ref, version, None) for changed, ref, version, _ in map(form.head, heads)
@@ -133,69 +133,72 @@ class Lists:
         for (stamp, ref, version, _), head in zip(rows, heads, strict=True):
             if not form.is_deleted(head):
                 versions.add(ref, version, epoch_ms(stamp))
-        held = await known(kind, versions)
+        stored = await known(kind, versions)
         new = [
-            place
-            for place, (_, ref, version, _) in enumerate(rows)
-            if ref not in held or version != versions[ref]
+            index
+            for index, (_, ref, version, _) in enumerate(rows)
+            if ref not in stored or version != versions[ref]
         ]
-        whole = await self._whole(kind, [decoded(records[place]) for place in new], until)
-        for place, row in zip(new, _rows_of(whole), strict=True):
-            rows[place] = row
+        observations = await self._observations(kind, [decoded(records[index]) for index in new], until)
+        for index, row in zip(new, _rows_of(observations), strict=True):
+            rows[index] = row
         return rows
 
     async def _read_each(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
-        """Returns the records that short rows name, with the time of change that the list shows.
+        """Fetch the full record for each summary row, and retain the modification time from the list.
 
-        A record that was changed again meanwhile would else stand out of order.
+        Otherwise, a record that has changed again since it was listed would be out of order.
         """
 
         async def read(row: Any) -> Observation:
             ref, form = self._record.ref_of(row), self._record
             if ref is not None and form.is_deleted(row):
                 return form.gone(kind, ref, row)
-            seen = None if ref is None else await self._read(kind, ref, until)
-            if seen is None:
+            observation = None if ref is None else await self._read(kind, ref, until)
+            if observation is None:
                 raise page_error(self.side, "a listed record is not there", "записи из списка нет")
-            return msgspec.structs.replace(seen, stamp=form.stamp(row) or seen.stamp)
+            return msgspec.structs.replace(observation, stamp=form.stamp(row) or observation.stamp)
 
         return list(await asyncio.gather(*map(read, rows)))
 
     async def deleted_since(self, kind: str, since: datetime | None) -> list[Observation]:
-        """Returns what was deleted since then, None: ever, where deletes have a list of their own."""
+        """Return the deletions since a time (all, if None), if the system has a separate list of them."""
         return [] if self.tombstones is None else await self.tombstones.since(kind, since, self.end())
 
     def goes_on(self, body: Doc, rows: int) -> bool:
-        """Returns whether the system says that it has found more than it shows."""
+        """Return whether the response indicates more results than it contains."""
         total = self.number(self.words.pages.total, body)
         return (total is not None and total > rows) or bool(self.more is not None and self.more(body))
 
     def number(self, place: str | int | None, body: Doc) -> int | None:
-        """A number that a page says of itself."""
+        """Return a pagination number from the response, or the constant that the definition specifies."""
         if not isinstance(place, str):
             return place
-        shown = place_reader(place)(body)
-        return int(shown) if isinstance(shown, int) or (isinstance(shown, str) and shown.isdigit()) else None
+        value = place_reader(place)(body)
+        return int(value) if isinstance(value, int) or (isinstance(value, str) and value.isdigit()) else None
 
     def timed(self, rows: Sequence[Row]) -> list[TimedRow]:
-        """Returns the same rows. Raises Transient MM-SYS-PAGE where one does not say when it was changed."""
+        """Return the rows with parsed times.
+
+        Raises Transient MM-SYS-PAGE if a row has no modification time.
+        """
         moment = self._record.moment
         timed = [
-            (at, ref, version, one)
-            for changed, ref, version, one in rows
+            (at, ref, version, observation)
+            for changed, ref, version, observation in rows
             if (at := moment(changed)) is not None
         ]
         if len(timed) < len(rows):
-            raise self._without_time()
+            raise self._missing_time_error()
         return timed
 
-    def _without_time(self) -> Exception:
+    def _missing_time_error(self) -> Exception:
         return page_error(self.side, "a page or an item has no time", "у страницы или записи нет времени")
 
-    def _moment(self, body: Doc, date: str | None) -> datetime:
-        """Returns the system's time. An answer that has found nothing may lack what others show."""
-        if self._time is not None and (shown := self._time(body)) is not None:
-            return self.form.read(shown)
+    def _server_time(self, body: Doc, date: str | None) -> datetime:
+        """Return the server time. An empty response is allowed to omit it."""
+        if self._time is not None and (value := self._time(body)) is not None:
+            return self.form.read(value)
         found_nothing = body.get(WHOLE) == []
         if self._time is not None and not found_nothing:
             raise ValueError("the page has no time")
@@ -203,10 +206,10 @@ class Lists:
 
 
 def page_of(records: Sequence[Observation | None], cursor: Cursor, total: int | None = None) -> Page:
-    """Returns a page of those records that are there, and counts the others."""
-    shown = tuple(one for one in records if one is not None)
-    return Page(shown, cursor, total, len(records) - len(shown))
+    """Return a page that contains the decoded records and a count of the skipped ones."""
+    decoded_records = tuple(observation for observation in records if observation is not None)
+    return Page(decoded_records, cursor, total, len(records) - len(decoded_records))
 
 
 def _rows_of(records: list[Observation]) -> list[Row]:
-    return [(one.stamp, one.ref, one.version, one) for one in records]
+    return [(observation.stamp, observation.ref, observation.version, observation) for observation in records]

@@ -1,16 +1,16 @@
-"""Walking a list that is sorted by change time, paged by offset, and changing while we read it.
+"""A consistent scan of a list that is sorted by modification time, paged by offset and changing concurrently.
 
-Offset pages lose records: when a record that was already listed changes, it moves to the end, all others move
-up by one, and the next page begins one too late. So a pass does not use offsets to go on. It asks for
-everything from the *border*, the stamp of the last row it saw (inclusive, page 0), where nothing can shift.
-Rows with equal stamps at the border come twice and are dropped here.
+Offset pagination loses records. If a record that was already listed changes, it moves to the end, the others
+shift up, and the next page starts one row too late. The scan therefore uses keyset pagination: it requests
+page 0 from the *border*, the timestamp of the last row received (inclusive). Rows at the border are returned
+twice and are deduplicated here.
 
-Only a second that holds more rows than a page needs offsets. Its rows can only leave it (a changed row gets a
-later stamp), so the offset of a row we know never grows: where the last row of the page before still stands
-at its place after the next page was read, nothing above it left meanwhile, and no row was stepped over. Else
-the second is read again from its start.
+Offsets are needed only if more than a page of rows share one timestamp. Rows can only leave that group,
+because a changed row gets a later timestamp, so the offset of a known row never increases. If the last row of
+the previous page is still at its offset after the next page is read, no row was skipped. Otherwise the group
+is read again from its start.
 
-Rows that were committed late, with a stamp before the border, are what the overlap of the next pass is for.
+The overlap of the next cycle covers rows that were committed late with a timestamp before the border.
 """
 
 from __future__ import annotations
@@ -26,29 +26,29 @@ from medmost.domain.record import Side
 from medmost.systems.error_mapping import page_error, refuses_request
 
 MOST_RESTARTS = 100
-"""Of one second within a pass: more means that the list does not hold still at all."""
+"""The maximum number of restarts in one scan. More restarts mean that the list never stabilizes."""
 
 
 class Listing(msgspec.Struct, frozen=True):
-    """One answer of the list: rows as (stamp, id, version, record), ascending by stamp."""
+    """One list response. The rows are (timestamp, ID, version, record), sorted by timestamp."""
 
     rows: list[tuple[datetime, str, int, Any]]
-    size: int  # rows of a full page, which may be fewer than we asked for
+    size: int  # the size of a full page, which may be less than requested
     total: int | None
-    time: datetime  # the system's clock
-    more: bool | None = None  # does another page follow? None where only a short page tells
+    time: datetime  # the server time
+    more: bool | None = None  # whether a page follows; None if only a short page marks the end
 
     @property
     def ends(self) -> bool:
-        """Is this the last page?"""
+        """Whether this is the last page."""
         return len(self.rows) < self.size if self.more is None else not self.more
 
 
 class Position(msgspec.Struct, frozen=True, kw_only=True):
-    """Where a pass stands. `row` is the last row of the page before, where `page` is not the first."""
+    """A scan position. After the first page, `row` is the ID of the previous page's last row."""
 
     border: datetime | None
-    started: datetime | None = None  # the system's clock at the first page
+    started: datetime | None = None  # the server time of the first page
     page: int = 0
     row: str | None = None
     size: int = 0
@@ -56,32 +56,33 @@ class Position(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Fetch = Callable[[datetime | None, int, int], Awaitable[Listing]]
-"""Rows changed at or after a moment: page, size."""
+"""A function that fetches the rows changed at or after a time, given the page number and size."""
 
 
 async def walk(
     fetch: Fetch, position: Position, size: int, *, chase: bool, side: Side = Side.GOSUSLUGI
 ) -> AsyncIterator[tuple[list[Any], Position, int | None]]:
-    """Pages of records, each with the position after it; the last one is `done`.
+    """Yield pages of records, each with the position that follows it. The last position is `done`.
 
-    `chase` goes on to the very end; else the pass ends once it is past the moment it began, because what
-    changed later belongs to the next pass, however busy the list is.
+    With `chase`, the scan continues to the end of the list. Otherwise it stops after passing its own start
+    time, so that it terminates even on a busy list. Later changes belong to the next cycle.
 
-    A system may refuse a page that is no longer there. The second is read again from its start then, once.
+    If the system rejects a page that no longer exists, the current timestamp is read again from its start,
+    once.
     """
-    shown: set[tuple[str, int]] = set()
+    already_yielded: set[tuple[str, int]] = set()
     restarts = 0
-    page_refused = False
+    page_rejected = False
     while True:
         try:
-            # page numbers count by this size
-            number = min(position.size or size, size) if position.page else size
-            listing = await fetch(position.border, position.page, number)
+            # Page numbers are relative to this size.
+            page_size = min(position.size or size, size) if position.page else size
+            listing = await fetch(position.border, position.page, page_size)
             in_place = not position.page or await _in_place(fetch, position, listing.size)
         except MedmostError as error:
-            if not position.page or page_refused or not refuses_request(error):
+            if not position.page or page_rejected or not refuses_request(error):
                 raise
-            page_refused, position = True, msgspec.structs.replace(position, page=0, row=None)
+            page_rejected, position = True, msgspec.structs.replace(position, page=0, row=None)
             continue
         if not in_place:
             restarts += 1
@@ -91,12 +92,12 @@ async def walk(
             continue
         _check(listing, position, side)
         started = position.started or listing.time
-        fresh = [record for _, ref, version, record in listing.rows if (ref, version) not in shown]
+        fresh = [record for _, ref, version, record in listing.rows if (ref, version) not in already_yielded]
         after = _after(listing, position, started, chase=chase)
         yield fresh, after, listing.total if position.border is None else None
         if after.done:
             return
-        shown = {(ref, version) for stamp, ref, version, _ in listing.rows if stamp == after.border}
+        already_yielded = {(ref, version) for stamp, ref, version, _ in listing.rows if stamp == after.border}
         position = after
 
 
@@ -104,7 +105,7 @@ async def _in_place(fetch: Fetch, position: Position, size: int) -> bool:
     if position.size != size:
         return False
     rows = (await fetch(position.border, position.page * size - 1, 1)).rows
-    # a changed row may come to stand there again
+    # Compare the timestamp too, because a changed row may return to the same offset.
     return bool(rows) and rows[0][:2] == (position.border, position.row)
 
 
@@ -115,7 +116,7 @@ def _after(listing: Listing, position: Position, started: datetime, *, chase: bo
     first, last, row = rows[0][0], rows[-1][0], rows[-1][1]
     if first != last:
         return Position(border=last, started=started)
-    if position.page and position.border != last:  # the second before ended exactly with its page
+    if position.page and position.border != last:  # the previous timestamp ended at a page boundary
         return Position(border=last, started=started)
     return Position(border=last, started=started, page=position.page + 1, row=row, size=listing.size)
 
@@ -126,6 +127,6 @@ def _check(listing: Listing, position: Position, side: Side) -> None:
         raise page_error(side, "the list is not in order", "записи списка идут не по порядку")
     if not stamps and not listing.ends:
         raise page_error(side, "an empty page says that more follows", "пустая страница обещает продолжение")
-    behind = position.page * listing.size + len(stamps)
-    if listing.total is not None and len(stamps) < listing.size and listing.total > behind:
+    rows_read = position.page * listing.size + len(stamps)
+    if listing.total is not None and len(stamps) < listing.size and listing.total > rows_read:
         raise page_error(side, "the page is shorter than its total says", "страница короче заявленного")

@@ -1,4 +1,4 @@
-"""Reads the list of deletes of a system whose ordinary list leaves deleted records out."""
+"""Reading of the deletion list, for systems whose record list omits deleted records."""
 
 from __future__ import annotations
 
@@ -19,62 +19,62 @@ _TAG = re.compile(r'(?:W/)?"(.*)"')
 
 
 class Tombstones:
-    """Reads the list to its end. The newest delete of each record counts."""
+    """A reader that scans the entire deletion list and returns the latest deletion of each record."""
 
     def __init__(
         self, requests: Requests, words: language.Tombstones, form: RecordForm, size: int, first: int
     ) -> None:
-        """`size` rows are asked for; `first` is the number of the first page."""
+        """Initialize the reader. `size` is the page size, and `first` is the number of the first page."""
         self._requests = requests
-        self._words = words
+        self._config = words
         self._form = form
         self._size = size
         self._first = first
         self._by_number = not {"page", "offset"}.isdisjoint(names_in_body(words.ask))
 
     async def since(self, kind: str, since: datetime | None, until: float) -> list[Observation]:
-        """Returns the records deleted since then, None: ever.
+        """Return the records deleted since a time, or all deleted records if it is None.
 
-        The list is always asked since a moment: without one, HAPI FHIR takes its length from a minute ago and
-        names no next page where that has ended.
+        The request always has a lower bound. Without one, HAPI FHIR uses a total that is up to a minute old
+        and omits the next page link when it reaches that total.
         """
         values = {"since": self._form.time.write(since or BEGINNING), "size": self._size}
-        return await self._read(kind, self._words.at, values, until)
+        return await self._read(kind, self._config.at, values, until)
 
     async def of_record(self, kind: str, ref: str, until: float) -> Observation | None:
-        """Returns the tombstone of one record, None where no delete of it is listed."""
-        at = self._words.at
-        if at.endswith("/_history"):  # FHIR keeps one for each record
+        """Return the tombstone of one record, or None if no deletion is listed for it."""
+        at = self._config.at
+        if at.endswith("/_history"):  # FHIR has a history for each record
             at = at.replace("{records}", "{records}/{id}")
         values = {"since": self._form.time.write(BEGINNING), "size": self._size}
-        found = await self._read(kind, at, values, until, ref)
-        return next((seen for seen in found if seen.ref == ref), None)
+        tombstones = await self._read(kind, at, values, until, ref)
+        return next((tombstone for tombstone in tombstones if tombstone.ref == ref), None)
 
     async def _read(
         self, kind: str, at: str, values: dict[str, Any], until: float, ref: str | None = None
     ) -> list[Observation]:
-        words, requests = self._words, self._requests
+        config, requests = self._config, self._requests
         newest: dict[str, Observation] = {}
         path: str | None = None
         paths: set[str] = set()
         page = read = 0
-        former: list[Any] = []
+        previous_rows: list[Any] = []
         while True:
             values = {**values, "page": page + self._first, "offset": read + self._first}
-            answer = await requests.search(
-                kind, until, at=at, method=words.method, ask=words.ask, values=values, path=path, ref=ref
+            response = await requests.search(
+                kind, until, at=at, method=config.method, ask=config.ask, values=values, path=path, ref=ref
             )
-            body = requests.page_of(answer)
-            rows = requests.rows(kind, body, words.items, None)
+            body = requests.page_of(response)
+            rows = requests.rows(kind, body, config.items, None)
             for row in rows:
-                if holds(row, words.where):
-                    seen = self._tombstone(kind, row)
-                    if seen.ref not in newest or newest[seen.ref].version < seen.version:
-                        newest[seen.ref] = seen
+                if holds(row, config.where):
+                    tombstone = self._tombstone(kind, row)
+                    if tombstone.ref not in newest or newest[tombstone.ref].version < tombstone.version:
+                        newest[tombstone.ref] = tombstone
             if self._by_number:
-                if not rows or rows == former:  # some systems show the last page again
+                if not rows or rows == previous_rows:  # some systems repeat the last page
                     return list(newest.values())
-                page, read, former = page + 1, read + len(rows), rows
+                page, read, previous_rows = page + 1, read + len(rows), rows
                 continue
             path = self._next(body)
             if path is None:
@@ -86,16 +86,16 @@ class Tombstones:
             paths.add(path)
 
     def _next(self, body: Doc) -> str | None:
-        link = place_reader(self._words.next)(body) if self._words.next is not None else None
+        link = place_reader(self._config.next)(body) if self._config.next is not None else None
         return None if link is None else self._requests.within(link)
 
     def _tombstone(self, kind: str, row: Any) -> Observation:
-        ref = self._requests.ref_in(place_reader(self._words.id)(row))
+        ref = self._requests.ref_in(place_reader(self._config.id)(row))
         version: int | None = LAST_VERSION
-        if self._words.version is not None:
-            shown = place_reader(self._words.version)(row)
-            tag = _TAG.fullmatch(shown) if isinstance(shown, str) else None
-            version = self._form.version(tag[1] if tag is not None else shown)
+        if self._config.version is not None:
+            value = place_reader(self._config.version)(row)
+            tag = _TAG.fullmatch(value) if isinstance(value, str) else None
+            version = self._form.version(tag[1] if tag is not None else value)
         if version is None:
             raise page_error(self._requests.side, "a delete has no version", "у удаления нет версии")
         return Observation(side=self._requests.side, kind=kind, ref=ref, version=version, doc=None)

@@ -1,3 +1,5 @@
+"""HTTP API for listing links and for creating them from paper consents."""
+
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
@@ -17,7 +19,7 @@ from medmost.web.responses import answers, described
 _PART: Final = 500
 
 
-"""Links that are read at once: whatever else the process has to do goes on in between."""
+"""The number of links per read. Other tasks can run between reads."""
 
 
 class PaperLink(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
@@ -36,7 +38,7 @@ class PaperLinks(msgspec.Struct, forbid_unknown_fields=True):
     rows: Annotated[list[PaperLink], msgspec.Meta(min_length=1, max_length=200)]
 
 
-# ---------------------------------------------------------------- links
+# Links
 @get("/api/v1/links", **described(ListLinks, "links") | {"responses": answers(list[Link])})
 async def links(
     ports: Ports,
@@ -61,23 +63,23 @@ async def links(
     ] = None,
 ) -> Response[Any]:
     """All of them, or a page where `after` or `limit` is given."""
-    wish = ListLinks(
+    query = ListLinks(
         after or 0, limit or A_PAGE, state=state_, clinic=clinic, patient=patient, since=since, before=before
     )
     if after is None and limit is None:
-        wish.limit = _PART
-        return Stream(_all_links(ports, wish, await ports.run(wish)), media_type=MediaType.JSON)
-    return Response(await ports.run(wish), media_type=MediaType.JSON)
+        query.limit = _PART
+        return Stream(_all_links(ports, query, await ports.run(query)), media_type=MediaType.JSON)
+    return Response(await ports.run(query), media_type=MediaType.JSON)
 
 
-async def _all_links(ports: ConsolePorts, wish: ListLinks, part: list[Link]) -> AsyncIterator[bytes]:
-    """Gives the list as JSON, `part` first; the next part is read when the one before has been sent."""
+async def _all_links(ports: ConsolePorts, query: ListLinks, part: list[Link]) -> AsyncIterator[bytes]:
+    """Stream the list as JSON, starting with `part`. Each page is read after the previous one is sent."""
     opening = b"["
     while part:
         yield opening + msgspec.json.encode(part)[1:-1]
         opening = b","
-        wish.after = part[-1].id
-        part = await ports.run(wish) if len(part) == wish.limit else []
+        query.after = part[-1].id
+        part = await ports.run(query) if len(part) == query.limit else []
     yield b"]" if opening == b"," else b"[]"
 
 

@@ -1,4 +1,4 @@
-"""Links on consents given on paper, one or a whole list: a wrong row never stops the others."""
+"""Creation of links from paper consents. An invalid row does not prevent the other rows from being linked."""
 
 from __future__ import annotations
 
@@ -29,91 +29,100 @@ CHECKS_AT_ONCE = 8
 
 
 class Outcome(msgspec.Struct):
-    """What the rows have come to so far."""
+    """The accumulated result of an import."""
 
     linked: list[int] = []
     patients: list[bytes] = []
     present: int = 0
     refused: dict[int, Refused] = {}
-    """Place of the row -> why it made no link."""
+    """Row number -> the reason why the row was rejected."""
     foreseen: dict[str, LinkRequest] = {}
-    """Of a dry run: accounts and what they would be linked to."""
+    """In a dry run, the link request that would be applied for each account."""
     policies: set[bytes] = set()
-    """Of a dry run: patients who would be linked."""
+    """In a dry run, the patients who would be linked."""
 
 
 async def import_links(app: App, request: ImportLinks, progress: Progress) -> Linked:
-    """Links accounts to policies on consents given on paper, and reads what had gathered for them.
+    """Link accounts to policies based on paper consents, and read the backlog of their records.
 
-    A system that does not answer is told in `later`: the links stand, and the backlog is read when it does.
+    If a system is unavailable, its error code is returned in `later`. The links remain, and the backlog is
+    read when the system recovers.
     """
     rows = request.rows
     whole, later = Outcome(), None
     unchecked: dict[int, Refused] = {}
     for start in range(0, len(rows), LINK_BATCH):
         part = rows[start : start + LINK_BATCH]
-        sound, wrong = _read(app, part, start)
-        sound, errors = await _verify(app, sound, again=request.again)
-        wrong |= errors
+        valid, rejected = _read(app, part, start)
+        valid, errors = await _verify(app, valid, again=request.again)
+        rejected |= errors
         if request.wait:
-            unchecked |= {place: wrong.pop(place) for place in sorted(wrong) if wrong[place].means == "wait"}
-            waiting = [row for row in sound if row.place in unchecked]
+            unchecked |= {
+                row_number: rejected.pop(row_number)
+                for row_number in sorted(rejected)
+                if rejected[row_number].means == "wait"
+            }
+            waiting = [row for row in valid if row.place in unchecked]
             if waiting and not request.dry_run:
-                await app.database.write(partial(_keep_waiting, app=app, rows=waiting, actor=request.actor))
-        sound = [row for row in sound if row.place not in wrong and row.place not in unchecked]
+                await app.database.write(partial(_store_waiting, app=app, rows=waiting, actor=request.actor))
+        valid = [row for row in valid if row.place not in rejected and row.place not in unchecked]
         if request.dry_run:
-            made = await app.database.read(
-                partial(_foresee, app=app, rows=sound, whole=whole, request=request)
+            outcome = await app.database.read(
+                partial(_simulate, app=app, rows=valid, whole=whole, request=request)
             )
         else:
-            made = await app.database.write(partial(_add_links, app=app, rows=sound, request=request))
-        whole.linked += made.linked
-        whole.present += made.present
-        whole.refused |= dict(sorted((wrong | made.refused).items()))
-        later = await _read_backlog(app, made.patients) or later
+            outcome = await app.database.write(partial(_add_links, app=app, rows=valid, request=request))
+        whole.linked += outcome.linked
+        whole.present += outcome.present
+        whole.refused |= dict(sorted((rejected | outcome.refused).items()))
+        later = await _read_backlog(app, outcome.patients) or later
         progress("links", min(start + LINK_BATCH, len(rows)), len(rows))
     if whole.linked and not app.engine.running and request.deliver:
         await app.engine.run_until_idle()
-    refused_rows = [_refused_row(place, rows[place - 1], error) for place, error in whole.refused.items()]
+    refused_rows = [
+        _refused_row(row_number, rows[row_number - 1], error) for row_number, error in whole.refused.items()
+    ]
     rounded = (
         len(rows) > 1
         and bool(refused_rows)
         and all(parse.is_rounded(str(row.get("policy_number"))) for row in rows)
     )
     would_link = len(whole.foreseen) if request.dry_run else UNSET
-    unasked = (
-        [_refused_row(place, rows[place - 1], error) for place, error in unchecked.items()]
+    unchecked_rows = (
+        [_refused_row(row_number, rows[row_number - 1], error) for row_number, error in unchecked.items()]
         if request.wait
         else UNSET
     )
-    return Linked(whole.linked, whole.present, refused_rows, later, rounded, would_link, unasked)
+    return Linked(whole.linked, whole.present, refused_rows, later, rounded, would_link, unchecked_rows)
 
 
 async def link_waiting(app: App) -> int:
-    """Asks EMIAS about the links that waited for it, and makes or refuses them. Returns how many were linked.
+    """Verify the waiting links with EMIAS, and activate or reject them. Return the number activated.
 
-    It ends with the first one that EMIAS still gives no answer about.
+    Processing stops after the first batch in which EMIAS still fails to respond for a link.
     """
     linked = 0
     while waiting := await app.database.read(
         partial(links.waiting, cipher=app.context.cipher, limit=LINK_BATCH)
     ):
-        rows = [ConsentRow(place=one.id, wish=_wish_of(one), birth_date=one.birth_date) for one in waiting]
-        rows, doubts = await _verify(app, rows, again=False)
+        rows = [
+            ConsentRow(place=link.id, wish=_request_for(link), birth_date=link.birth_date) for link in waiting
+        ]
+        rows, errors = await _verify(app, rows, again=False)
         wishes = {row.place: row.wish for row in rows}
-        answered = [one for one in waiting if one.id not in doubts or doubts[one.id].means != "wait"]
+        answered = [link for link in waiting if link.id not in errors or errors[link.id].means != "wait"]
         if answered:
-            made = await app.database.write(
-                partial(_end_waits, app=app, waiting=answered, wishes=wishes, doubts=doubts)
+            outcome = await app.database.write(
+                partial(_resolve_waiting, app=app, waiting=answered, wishes=wishes, doubts=errors)
             )
-            linked += len(made.linked)
-            await _read_backlog(app, made.patients)
+            linked += len(outcome.linked)
+            await _read_backlog(app, outcome.patients)
         if len(answered) < len(waiting):
             break
     return linked
 
 
-def _wish_of(link: links.Link) -> LinkRequest:
+def _request_for(link: links.Link) -> LinkRequest:
     return LinkRequest(
         account=link.account,
         policy_number=link.policy_number,
@@ -122,63 +131,65 @@ def _wish_of(link: links.Link) -> LinkRequest:
     )
 
 
-def _keep_waiting(tx: Transaction, app: App, rows: list[ConsentRow], actor: str) -> None:
-    now, kept = app.context.clock.now(), []
+def _store_waiting(tx: Transaction, app: App, rows: list[ConsentRow], actor: str) -> None:
+    now, link_ids = app.context.clock.now(), []
     for row in rows:
-        wish = row.wish
-        kept.append(
+        link_request = row.wish
+        link_ids.append(
             links.add_waiting(
                 tx,
                 app.context.cipher,
-                account=wish.account,
-                policy_number=wish.policy_number,
-                consent=wish.consent,
-                consent_hash=wish.consent_hash,
+                account=link_request.account,
+                policy_number=link_request.policy_number,
+                consent=link_request.consent,
+                consent_hash=link_request.consent_hash,
                 birth_date=row.birth_date,
                 at=now,
             )
         )
-    journal.append(tx, app.context.writer, now, {"act": "link.waits", "links": kept, "actor": actor}, [])
+    journal.append(tx, app.context.writer, now, {"act": "link.waits", "links": link_ids, "actor": actor}, [])
 
 
-def _end_waits(
+def _resolve_waiting(
     tx: Transaction,
     app: App,
     waiting: list[links.Link],
     wishes: dict[int, LinkRequest],
     doubts: dict[int, Refused],
 ) -> Outcome:
-    """Links what EMIAS has confirmed. Of the others the reason is kept."""
-    made, cipher, now = Outcome(), app.context.cipher, app.context.clock.now()
-    for one in waiting:
-        present = links.by_id(tx, cipher, one.id)
+    """Activate the links that EMIAS has confirmed, and store the rejection reason for the others."""
+    outcome, cipher, now = Outcome(), app.context.cipher, app.context.clock.now()
+    for link in waiting:
+        present = links.by_id(tx, cipher, link.id)
         if present is None or present.state != "waiting":
-            continue  # the consent was withdrawn meanwhile
-        error = doubts.get(one.id) or _open_waiting(tx, app, wishes[one.id], made)
+            continue  # the consent has since been withdrawn
+        error = doubts.get(link.id) or _open_waiting(tx, app, wishes[link.id], outcome)
         if error is not None:
-            made.refused[one.id] = error
+            outcome.refused[link.id] = error
         reason = None if error is None else {"code": error.code, "ru": error.ru, "en": error.en}
-        links.end_waiting(tx, cipher, one, reason, now)
-    entry = {"act": "link.add", "links": made.linked, "refused": sorted(made.refused), "actor": "link.waits"}
+        links.end_waiting(tx, cipher, link, reason, now)
+    entry = {
+        "act": "link.add",
+        "links": outcome.linked,
+        "refused": sorted(outcome.refused),
+        "actor": "link.waits",
+    }
     journal.append(tx, app.context.writer, now, entry, [])
-    return made
+    return outcome
 
 
-def _open_waiting(tx: Transaction, app: App, wish: LinkRequest, made: Outcome) -> Refused | None:
-    """Makes the link. Returns why that cannot be, and None also where it is there already."""
+def _open_waiting(tx: Transaction, app: App, wish: LinkRequest, outcome: Outcome) -> Refused | None:
+    """Create the link. Return the error if that fails, unless the same link already exists."""
     try:
-        made.linked.append(open_link(tx, app.context, wish).id)
+        outcome.linked.append(open_link(tx, app.context, wish).id)
     except Refused as error:
-        return None if _is_there(tx, app, wish) else error
-    made.patients.append(links.patient_index(app.context.cipher, wish.policy_number))
+        return None if _link_exists(tx, app, wish) else error
+    outcome.patients.append(links.patient_index(app.context.cipher, wish.policy_number))
     return None
 
 
 async def _read_backlog(app: App, patients: list[bytes]) -> str | None:
-    """Reads what had gathered for new links; the code of a system that does not give it now.
-
-    It is read later then.
-    """
+    """Read the backlog for new links. If a system fails, schedule a retry and return its error code."""
     try:
         await read_backlog(app.context, app.database, app.engine.pollers, patients)
     except Unusable:
@@ -190,22 +201,27 @@ async def _read_backlog(app: App, patients: list[bytes]) -> str | None:
 
 
 def _read(app: App, rows: list[dict[str, Any]], before: int) -> tuple[list[ConsentRow], dict[int, Refused]]:
-    sound, wrong, day = [], {}, today(app)
-    for place, row in enumerate(rows, before + 1):
+    valid, rejected, day = [], {}, today(app)
+    for row_number, row in enumerate(rows, before + 1):
         try:
-            sound.append(read_row(place, row, day))
+            valid.append(read_row(row_number, row, day))
         except Refused as error:
-            wrong[place] = error
-    return sound, wrong
+            rejected[row_number] = error
+    return valid, rejected
 
 
 def _refused_row(place: int, row: dict[str, Any], error: Refused) -> RefusedRow:
-    """Returns a refused row as programs and people read it."""
+    """Convert a rejected row to its result object."""
     return RefusedRow(
-        row=row.get("row") or place, line=row.get("line") or UNSET, sheet=row.get("sheet") or UNSET,
-        policy_number=masked(str(row.get("policy_number") or "").strip()), field=error.field,
-        code=error.code, ru=error.ru, en=error.en,
-    )  # fmt: skip
+        row=row.get("row") or place,
+        line=row.get("line") or UNSET,
+        sheet=row.get("sheet") or UNSET,
+        policy_number=masked(str(row.get("policy_number") or "").strip()),
+        field=error.field,
+        code=error.code,
+        ru=error.ru,
+        en=error.en,
+    )
 
 
 async def _verify(
@@ -218,7 +234,7 @@ async def _verify(
     """
     new = rows
     if again:
-        new = await app.database.read(lambda tx: [row for row in rows if not _is_there(tx, app, row.wish)])
+        new = await app.database.read(lambda tx: [row for row in rows if not _link_exists(tx, app, row.wish)])
     undated = [row.wish.policy_number for row in new if row.birth_date is None]
     known = await app.database.read(lambda tx: known_policies(tx, app, undated))
     unverified = [row for row in new if row.birth_date is not None or row.wish.policy_number not in known]
@@ -229,55 +245,60 @@ async def _verify(
             return row.place, await verify_row(app, row)
 
     results = dict(await asyncio.gather(*map(verify, unverified)))
-    verified = {place: result for place, result in results.items() if isinstance(result, ConsentRow)}
-    errors = {place: result for place, result in results.items() if isinstance(result, Refused)}
+    verified = {
+        row_number: result for row_number, result in results.items() if isinstance(result, ConsentRow)
+    }
+    errors = {row_number: result for row_number, result in results.items() if isinstance(result, Refused)}
     return [verified.get(row.place, row) for row in rows], errors
 
 
 def _add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: ImportLinks) -> Outcome:
-    made = Outcome()
+    outcome = Outcome()
     for row in rows:
         patient = links.patient_index(app.context.cipher, row.wish.policy_number)
-        if request.again and _is_there(tx, app, row.wish):
-            made.present += 1
-            made.patients.append(patient)
+        if request.again and _link_exists(tx, app, row.wish):
+            outcome.present += 1
+            outcome.patients.append(patient)
             continue
         try:
-            made.linked.append(open_link(tx, app.context, row.wish).id)
-            made.patients.append(patient)
+            outcome.linked.append(open_link(tx, app.context, row.wish).id)
+            outcome.patients.append(patient)
         except Refused as error:
-            made.refused[row.place] = error
-    if made.linked:
-        entry = {"act": "link.add", "links": made.linked, "actor": request.actor}
+            outcome.refused[row.place] = error
+    if outcome.linked:
+        entry = {"act": "link.add", "links": outcome.linked, "actor": request.actor}
         note(tx, app, entry)
-    return made
+    return outcome
 
 
-def _foresee(
+def _simulate(
     tx: Transaction, app: App, rows: list[ConsentRow], whole: Outcome, request: ImportLinks
 ) -> Outcome:
-    """Tells what `_add_links` would do; `whole.foreseen` keeps it, as later rows have to reckon with it."""
-    made = Outcome()
+    """Simulate `_add_links`. The result is recorded in `whole.foreseen` because it affects later rows."""
+    outcome = Outcome()
     for row in rows:
-        wish, cipher = row.wish, app.context.cipher
-        group = patients.group(tx, links.patient_index(cipher, wish.policy_number))
-        before = whole.foreseen.get(wish.account)
-        current = [*links.of_patients(tx, cipher, group), *links.of_accounts(tx, cipher, [wish.account])]
+        link_request, cipher = row.wish, app.context.cipher
+        group = patients.group(tx, links.patient_index(cipher, link_request.policy_number))
+        before = whole.foreseen.get(link_request.account)
+        current = [
+            *links.of_patients(tx, cipher, group),
+            *links.of_accounts(tx, cipher, [link_request.account]),
+        ]
         taken = group & whole.policies or not all(
-            is_superseded(tx, app.context, link, wish) for link in current
+            is_superseded(tx, app.context, link, link_request) for link in current
         )
-        if request.again and (before == wish or _is_there(tx, app, wish)):
-            made.present += 1
+        if request.again and (before == link_request or _link_exists(tx, app, link_request)):
+            outcome.present += 1
         elif before or taken:
-            made.refused[row.place] = refused(*TAKEN)
+            outcome.refused[row.place] = refused(*TAKEN)
         else:
-            whole.foreseen[wish.account] = wish
+            whole.foreseen[link_request.account] = link_request
             whole.policies |= group
-    return made
+    return outcome
 
 
-def _is_there(tx: Transaction, app: App, wish: LinkRequest) -> bool:
-    """Tells whether the very same link, on the same consent, is in force."""
+def _link_exists(tx: Transaction, app: App, wish: LinkRequest) -> bool:
+    """Return whether an active link with the same account, policy and consent exists."""
     cipher = app.context.cipher
     found = links.of_patients(tx, cipher, patients.group(tx, links.patient_index(cipher, wish.policy_number)))
-    return any((one.account, one.consent_hash) == (wish.account, wish.consent_hash) for one in found)
+    return any((link.account, link.consent_hash) == (wish.account, wish.consent_hash) for link in found)

@@ -1,4 +1,4 @@
-"""`medmost link …`: links of accounts to policies, on consents given on paper."""
+"""The `medmost link` commands, which manage the links between accounts and policies."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ Values = Annotated[bool, typer.Option("--values", help="показать ном�
 PART_BYTES = 32 * 1024 * 1024
 
 
-"""A longer list goes to the running process in parts: a single command has a limit."""
+"""The maximum size of one request to the running process. A longer list is split."""
 
 
 @app.command("add")
@@ -101,11 +101,11 @@ def list_(
     json: Json = False,
 ) -> None:
     """Подключения."""
-    chosen = ListLinks(values=values, state=state, clinic=clinic, **days(since, until))
+    query = ListLinks(values=values, state=state, clinic=clinic, **days(since, until))
     if patient:
         consents = perform(config, FindLinks(patient))[1]
-        chosen.patient = consents[0]["id"] if consents else 0
-    ask(config, chosen, json, print_links_plain, at_terminal=print_links)
+        query.patient = consents[0]["id"] if consents else 0
+    ask(config, query, json, print_links_plain, at_terminal=print_links)
 
 
 @app.command("follow")
@@ -147,8 +147,8 @@ def _link(
     dry_run: bool = False,
     report: dict[str, Any] | None = None,
 ) -> None:
-    """Links the rows and ends the program; whatever stops it, what was done until then is told."""
-    whole: dict[str, Any] = {
+    """Link the rows and exit. If a later part fails, the results so far are still reported."""
+    total: dict[str, Any] = {
         "linked": [],
         "present": 0,
         "refused": misfits or [],
@@ -160,34 +160,34 @@ def _link(
     for number, part in enumerate(_parts(rows)):
         try:
             request = ImportLinks(rows=part, again=again, deliver=True, dry_run=dry_run, wait=True)
-            ended, result = perform(config, request)
+            exit_code, result = perform(config, request)
         except typer.Exit as stopped:
             if number == 0:
                 raise
             code = stopped.exit_code
             break
-        code = max(code, ended)
-        whole["refused"] = sorted(whole["refused"] + result["refused"], key=lambda one: one["row"])
-        whole["rounded"] = whole["rounded"] and result["rounded"]
-        whole["later"] = result["later"] or whole["later"]
+        code = max(code, exit_code)
+        total["refused"] = sorted(total["refused"] + result["refused"], key=lambda row: row["row"])
+        total["rounded"] = total["rounded"] and result["rounded"]
+        total["later"] = result["later"] or total["later"]
         for name in ("linked", "present", *(name for name in ("would_link", "unchecked") if name in result)):
-            whole[name] = whole[name] + result[name] if name in whole else result[name]
+            total[name] = total[name] + result[name] if name in total else result[name]
     as_json = json or not sys.stdout.isatty()
-    if not (as_json and _is_one_place()):
-        not_linked(whole)
-    finish((code, whole), as_json, linked)
+    if not (as_json and _is_same_stream()):
+        not_linked(total)
+    finish((code, total), as_json, linked)
 
 
-def _is_one_place() -> bool:
-    """Tells whether both outputs go to one terminal, file or pipe, which would show each refusal twice."""
+def _is_same_stream() -> bool:
+    """Return whether stdout and stderr are the same file, in which case errors would appear twice."""
     try:
         return os.path.sameopenfile(1, 2)
-    except OSError:  # one of them is closed
+    except OSError:  # one of the streams is closed
         return False
 
 
 def _parts(rows: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
-    """The rows in as few parts as the limit of a command allows; an empty list is one part."""
+    """Split the rows into as few parts as the size limit allows. An empty list yields one empty part."""
     part: list[dict[str, Any]] = []
     size = 0
     for row in rows:
@@ -201,7 +201,7 @@ def _parts(rows: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
 
 
 def _consent_of(file: Path) -> dict[str, Any]:
-    """A consent on paper: the file's name and digest; the paper itself stays where it is."""
+    """Return the name and hash of a scanned consent. The file itself is not stored."""
     import hashlib
 
     from medmost.features.links.consent_file import unreadable
@@ -220,7 +220,7 @@ def _consent_of(file: Path) -> dict[str, Any]:
 
 
 def print_links(rows: list[dict[str, Any]]) -> None:
-    """Whose policies are connected, and why some are not."""
+    """Print a table of links, with the reason for each rejection or suspension."""
     if not rows:
         tell("Подключённых полисов нет", "No policies are connected")
         return
@@ -229,28 +229,28 @@ def print_links(rows: list[dict[str, Any]]) -> None:
         say("номер", "id"), say("учётная запись", "account"), say("полис", "policy"), text["state"]
     )
     for link in rows:
-        why = link.get("refusal") or link.get("suspension")
+        cause = link.get("refusal") or link.get("suspension")
         state = text.get(f"link_{link['state']}", link["state"])
-        reason = f": {say(why['ru'], why['en'])} ({why['code']})" if why else ""
+        reason = f": {say(cause['ru'], cause['en'])} ({cause['code']})" if cause else ""
         listed.add_row(str(link["id"]), str(link["oid"]), link["policy_number"], state + reason)
     out.print(listed)
 
 
 def print_links_plain(rows: list[dict[str, Any]]) -> None:
     for row in rows:
-        why = row.get("refusal") or row.get("suspension")
-        reason = f"  {why['code']}: {say(why['ru'], why['en'])}" if why else ""
+        cause = row.get("refusal") or row.get("suspension")
+        reason = f"  {cause['code']}: {say(cause['ru'], cause['en'])}" if cause else ""
         out.print(f"{row['id']}  {row['state']}  {row['oid']}  {row['policy_number']}{reason}", markup=False)
     tell(f"Всего {len(rows)}", f"{len(rows)} in all")
 
 
 def _line(refused: dict[str, Any]) -> int:
-    """The line of the file; of a row that has none, its place."""
+    """Return the row's line in the file, or its row number if it has no line."""
     return int(refused.get("line") or refused["row"])
 
 
 def ignored_columns(names: list[str]) -> None:
-    """On stderr, the columns of a list that medmost does not read."""
+    """Print the names of the ignored columns to stderr."""
     if names:
         columns = ", ".join(f"«{name}»" for name in names)
         err.print(
@@ -259,7 +259,7 @@ def ignored_columns(names: list[str]) -> None:
 
 
 def short_rows(lines: list[int]) -> None:
-    """On stderr, the lines of a list that end before the last column."""
+    """Print the numbers of the lines that have fewer cells than the header to stderr."""
     if lines:
         numbers = ", ".join(map(str, lines[:20])) + (" …" if len(lines) > 20 else "")
         ru = f"Строки короче заголовка, недостающее считается пустым: {numbers}"
@@ -270,9 +270,12 @@ def short_rows(lines: list[int]) -> None:
 
 
 def _not_checked(rows: list[dict[str, Any]], *, dry_run: bool) -> None:
-    """Which rows EMIAS could not be asked about, why, and what becomes of them."""
-    why, lines = rows[0], _spans(sorted(map(_line, rows)))
-    ru, en = f"{why['code']}: строки {lines}: {why['ru']}.", f"{why['code']}: lines {lines}: {why['en']}."
+    """Report the rows that could not be verified with EMIAS, the reason and what happens next."""
+    cause, lines = rows[0], _spans(sorted(map(_line, rows)))
+    ru, en = (
+        f"{cause['code']}: строки {lines}: {cause['ru']}.",
+        f"{cause['code']}: lines {lines}: {cause['en']}.",
+    )
     if not dry_run:
         ru += (
             " Они ждут: когда система ответит, будут подключены или отклонены, это покажет medmost link list"
@@ -282,19 +285,19 @@ def _not_checked(rows: list[dict[str, Any]], *, dry_run: bool) -> None:
 
 
 def _spans(numbers: list[int]) -> str:
-    """Numbers in order as people write them: 2–5, 9."""
+    """Format sorted numbers as ranges, such as 2–5, 9."""
     spans: list[list[int]] = []
     for number in numbers:
         if spans and number == spans[-1][1] + 1:
             spans[-1][1] = number
         else:
             spans.append([number, number])
-    shown = [str(first) if first == last else f"{first}–{last}" for first, last in spans[:20]]
-    return ", ".join(shown) + (" …" if len(spans) > 20 else "")
+    ranges = [str(first) if first == last else f"{first}–{last}" for first, last in spans[:20]]
+    return ", ".join(ranges) + (" …" if len(spans) > 20 else "")
 
 
 def linked(result: dict[str, Any]) -> None:
-    """How many rows were linked, were so before, and were refused; of a dry run, how many would be linked."""
+    """Print the counts of linked, already linked and rejected rows, or the forecast of a dry run."""
     if wordings := result.get("wordings"):
         listed = table(say("текст согласия", "consent text"), say("строк", "rows"), say("принят", "accepted"))
         for wording in wordings:
@@ -317,13 +320,13 @@ def linked(result: dict[str, Any]) -> None:
 
 
 def not_linked(result: dict[str, Any]) -> None:
-    """On stderr, a line for each row that made no link, and a word where the backlog has to wait."""
-    for one in result["refused"]:
-        place = say(f"строка {_line(one)}, полис", f"line {_line(one)}, policy")
-        if "sheet" in one:
-            place = say(f"лист «{one['sheet']}», {place}", f'sheet "{one["sheet"]}", {place}')
-        rest = f": {place} {one['policy_number']}: {say(one['ru'], one['en'])}"
-        err.print(Text.assemble((one["code"], "red"), rest))
+    """Print each rejected row to stderr, and a notice if reading the backlog is postponed."""
+    for row in result["refused"]:
+        location = say(f"строка {_line(row)}, полис", f"line {_line(row)}, policy")
+        if "sheet" in row:
+            location = say(f"лист «{row['sheet']}», {location}", f'sheet "{row["sheet"]}", {location}')
+        rest = f": {location} {row['policy_number']}: {say(row['ru'], row['en'])}"
+        err.print(Text.assemble((row["code"], "red"), rest))
     if unchecked := result.get("unchecked"):
         _not_checked(unchecked, dry_run="would_link" in result)
     if result["rounded"]:

@@ -1,4 +1,4 @@
-"""A list of consents that people bring, as rows for the links."""
+"""Parsing of a spreadsheet of paper consents into rows for the link import."""
 
 from __future__ import annotations
 
@@ -59,11 +59,11 @@ _DENIED: Final = (
 
 
 class ConsentList(msgspec.Struct, frozen=True):
-    """`rows` as the links take them, each with its place among the rows and its line in the file.
+    """The contents of a consent file.
 
-    `misfits`: refusals of rows with too many or too few cells. `unknown`: columns that say nothing to
-    medmost. `short`: lines that end before the last column and are taken all the same, as if the rest were
-    empty.
+    `rows` are the import rows, each with its row number and line. `misfits` are the rejected rows, which are
+    hidden or have the wrong number of cells. `unknown` lists the ignored columns. `short` lists the lines
+    that end before the last column and are accepted as if the remaining cells were empty.
     """
 
     rows: list[dict[str, Any]]
@@ -75,7 +75,7 @@ class ConsentList(msgspec.Struct, frozen=True):
 
 
 def read_consents(file: Path) -> ConsentList:
-    """Reads a list of any usual kind of table. Raises Fatal MM-CLI-FILE with the place and what is wrong."""
+    """Read a consent file. Raises Fatal MM-CLI-FILE with the location and reason of an error."""
     try:
         table = read_table(file, _column, NEEDED)
     except OSError as error:
@@ -89,7 +89,7 @@ def read_consents(file: Path) -> ConsentList:
         raise Fatal("MM-CLI-FILE", ru, en) from error
     consents = ConsentList(rows=[], misfits=[], unknown=[], short=[])
     for readable in _tables(table, consents.skipped):
-        _refuse_misspelt(file, readable)
+        _reject_misspelled(file, readable)
         consents.unknown.extend(name for name in readable.unknown if name not in consents.unknown)
         _add_rows(consents, readable, {"sheet": readable.sheet} if table.other_sheets else {})
     return consents
@@ -120,50 +120,50 @@ def _tables(first: Table, skipped: list[dict[str, str]]) -> list[Table]:
 
 def _add_rows(consents: ConsentList, table: Table, sheet: dict[str, str]) -> None:
     for line, following in zip_longest(table.lines, table.lines[1:]):
-        place = {"row": len(consents.rows) + len(consents.misfits) + 1, "line": line.number, **sheet}
+        position = {"row": len(consents.rows) + len(consents.misfits) + 1, "line": line.number, **sheet}
         if line.hidden:
-            consents.misfits.append(place | _rejected(table, line, *_HIDDEN))
+            consents.misfits.append(position | _rejected(table, line, *_HIDDEN))
             continue
         if table.misfit(line) is not None:
-            if not _only_lacks_its_end(table, line, following):
-                consents.misfits.append(place | _misfit(table, line))
+            if not _is_complete_short_row(table, line, following):
+                consents.misfits.append(position | _cell_count_error(table, line))
                 continue
             consents.short.append(line.number)
-        consents.rows.append(place | _row(table, line))
+        consents.rows.append(position | _row(table, line))
 
 
-def _only_lacks_its_end(table: Table, line: Line, following: Line | None) -> bool:
-    """Tells whether a row has all that a link needs.
+def _is_complete_short_row(table: Table, line: Line, following: Line | None) -> bool:
+    """Return whether a short row has all required columns.
 
-    Where the next row has not, a line break may have cut this one.
+    If the next row does not, a stray line break may have truncated this row, so the result is False.
     """
-    needed = 1 + max(table.columns[name] for name in NEEDED)
-    cut = following is not None and len(following.cells) < needed
-    return needed <= len(line.cells) < len(table.head.cells) and not cut
+    required = 1 + max(table.columns[name] for name in NEEDED)
+    truncated = following is not None and len(following.cells) < required
+    return required <= len(line.cells) < len(table.head.cells) and not truncated
 
 
-def _column(head: str) -> str | None:
-    return _COLUMNS.get(plain_name(head))
+def _column(header: str) -> str | None:
+    return _COLUMNS.get(plain_name(header))
 
 
-def _refuse_misspelt(file: Path, table: Table) -> None:
-    """A misspelt column would be left out in silence, and with it the check of the birth dates."""
+def _reject_misspelled(file: Path, table: Table) -> None:
+    """Reject a misspelled header. Ignoring the column would silently skip the birth date check."""
     missing = {name for name in _NAMES if name not in table.columns}
     names = [name for name, column in _COLUMNS.items() if column in missing]
-    for head in table.unknown:
-        close = get_close_matches(plain_name(head), names, 1, 0.8)
-        born = "birth_date" in missing and _tells_birth(head)
+    for header in table.unknown:
+        close = get_close_matches(plain_name(header), names, 1, 0.8)
+        born = "birth_date" in missing and _is_birth_date_header(header)
         if close or born:
             name, line = "birth_date" if born else _COLUMNS[close[0]], table.head.number
-            ru = f"{file}: строка {line}: столбец «{head}» — это {name}? Назовите его так или уберите"
-            en = f'{file}: line {line}: is the column "{head}" {name}? Call it so or remove it'
+            ru = f"{file}: строка {line}: столбец «{header}» — это {name}? Назовите его так или уберите"
+            en = f'{file}: line {line}: is the column "{header}" {name}? Call it so or remove it'
             raise Fatal("MM-CLI-FILE", ru, en)
 
 
-def _tells_birth(head: str) -> bool:
-    """Tells whether a column seems to hold birth dates, whatever else its name says."""
-    words = head.casefold()
-    return _BORN.search(words) is not None and _OTHER_BORN.search(words) is None
+def _is_birth_date_header(header: str) -> bool:
+    """Return whether a header appears to refer to birth dates."""
+    text = header.casefold()
+    return _BORN.search(text) is not None and _OTHER_BORN.search(text) is None
 
 
 def _row(table: Table, line: Line) -> dict[str, Any]:
@@ -175,7 +175,7 @@ def _row(table: Table, line: Line) -> dict[str, Any]:
     }
 
 
-def _misfit(table: Table, line: Line) -> dict[str, Any]:
+def _cell_count_error(table: Table, line: Line) -> dict[str, Any]:
     cells, columns = table.misfit(line) or (0, 0)
     return _rejected(
         table,
@@ -193,5 +193,5 @@ def _rejected(table: Table, line: Line, ru: str, en: str) -> dict[str, Any]:
 
 
 def unreadable(file: Path, error: OSError) -> Fatal:
-    """Makes the error for a file that cannot be opened or read."""
+    """Return the error for a file that cannot be opened or read."""
     return Fatal("MM-CLI-FILE", *reason(file, error))

@@ -1,4 +1,4 @@
-"""The one way in for a link, whoever brings it: an operator with a paper, or the citizen."""
+"""The single entry point for creating a link, used for both paper and online consents."""
 
 from __future__ import annotations
 
@@ -37,32 +37,32 @@ NO_CONSENT: Final = (
 
 
 class LinkRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """Who wants which policy linked, on what consent. `account` is an ЕСИА oid."""
+    """A request to link an account to a policy, with its consent. `account` is an ЕСИА OID."""
 
     account: str
     policy_number: str
     consent: dict[str, Any]
     consent_hash: str
     proven: bool = False
-    """The account is known to be the holder's: a link of the same policy to a former account gives way."""
+    """The account is verified as the holder's, so it replaces a previous account's link to the same policy.
+    """
     holder: Person | None = None
     """The patient as just verified. Without it, the link takes the person from the stored policy."""
     birth_date_checked: bool = False
 
 
 class Opened(msgspec.Struct, frozen=True):
-    """A new link, and those of former accounts that gave way to it."""
+    """The ID of a new link and the IDs of the links that it replaced."""
 
     id: int
     ended: list[int]
 
 
 def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
-    """Links. The caller writes it into the journal in the same transaction.
+    """Create a link. The caller must journal it in the same transaction.
 
-    Raises:
-        Refused: MM-LINK-POLICY, MM-LINK-ACCOUNT: no such numbers; MM-LINK-CONSENT: nobody has consented;
-            MM-LINK-TAKEN: linked already.
+    Raises Refused with MM-LINK-POLICY or MM-LINK-ACCOUNT for an invalid number, MM-LINK-CONSENT if there is
+    no consent, and MM-LINK-TAKEN if the policy or account is already linked.
     """
     check_wish(wish)
     now = context.clock.now()
@@ -75,7 +75,7 @@ def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
     present = extend_account_link(tx, context, wish.account, wish.policy_number, proven=wish.proven)
     if present is not None:
         return Opened(present, [])
-    ended += _give_way(tx, context, wish, now) if wish.proven else []
+    ended += _revoke_previous_accounts(tx, context, wish, now) if wish.proven else []
     id_ = links.add(
         tx,
         context.cipher,
@@ -98,12 +98,12 @@ def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
 
 
 def refused(code: str, ru: str, en: str, field: str | None = None) -> Refused:
-    """Makes the refusal of a link; `field` is the one that has to be put right."""
+    """Return a link rejection. `field` is the input that must be corrected."""
     return Refused(code, ru, en, field=field)
 
 
 def check_wish(wish: LinkRequest) -> None:
-    """Refuses numbers that are none, and a link without a consent; raises as `open_link`."""
+    """Validate the policy number, account and consent. Raises the same errors as `open_link`."""
     policy, oid = wish.policy_number, wish.account
     if policy_number(policy) != policy:
         ru = "номер полиса — это 16 цифр, у временного свидетельства — 9"
@@ -117,13 +117,17 @@ def check_wish(wish: LinkRequest) -> None:
         raise refused(*NO_CONSENT, "consent")
 
 
-def _give_way(tx: Transaction, context: Context, wish: LinkRequest, now: float) -> list[int]:
-    """A new account of the same person keeps the policy: the former link ends, nothing is erased."""
-    group = patients.group(tx, links.patient_index(context.cipher, wish.policy_number))
-    former = [one.id for one in links.of_patients(tx, context.cipher, group) if one.account != wish.account]
-    for id_ in former:
+def _revoke_previous_accounts(
+    tx: Transaction, context: Context, request: LinkRequest, now: float
+) -> list[int]:
+    """Revoke the links of the holder's previous accounts to this policy, without erasing any data."""
+    group = patients.group(tx, links.patient_index(context.cipher, request.policy_number))
+    previous_ids = [
+        link.id for link in links.of_patients(tx, context.cipher, group) if link.account != request.account
+    ]
+    for id_ in previous_ids:
         links.revoke(tx, id_, now)
-    return former
+    return previous_ids
 
 
 def _stored_holder(tx: Transaction, context: Context, number: str) -> Person | None:
@@ -133,15 +137,15 @@ def _stored_holder(tx: Transaction, context: Context, number: str) -> Person | N
 
 
 def _reject_stale_consent(
-    tx: Transaction, context: Context, wish: LinkRequest, holder: Person | None
+    tx: Transaction, context: Context, request: LinkRequest, holder: Person | None
 ) -> None:
     """Reject an old list that is imported again after the account's policy number went to another patient."""
-    if wish.proven or wish.birth_date_checked or holder is None:
+    if request.proven or request.birth_date_checked or holder is None:
         return
-    for link in links.all_for_account(tx, context.cipher, wish.account):
+    for link in links.all_for_account(tx, context.cipher, request.account):
         if (
             link.holder is not None
-            and wish.policy_number in (link.policy_number, *link.previous_numbers)
+            and request.policy_number in (link.policy_number, *link.previous_numbers)
             and compare_with_consenter(link.holder, holder).answer != "same"
         ):
             raise refused(

@@ -1,7 +1,7 @@
-"""Is the person of a Gosuslugi account the one whose policy EMIAS shows?
+"""Verification that the owner of a Gosuslugi account is the holder of a policy in EMIAS.
 
-Policy number, birth date and one more identifier have to agree, by the same rules as everywhere
-(`domain.identity`). The reasons are for nobody outside: which one failed would help to guess the next.
+The policy number, the birth date and one more identifier must match, according to `domain.identity`. The
+reasons for a mismatch must not be disclosed, because they would help an attacker guess the details.
 """
 
 from __future__ import annotations
@@ -20,19 +20,18 @@ POLICY = "policy"
 
 
 async def policy_at(context: Context, database: Database, system: System, number: str) -> Fields | None:
-    """What a system says of the policy now, by this number or by the one it has become;
-    None for none or for several.
+    """Fetch a policy by its current or previous number. Return None unless exactly one matches.
 
-    Raises what a `System` raises.
+    Errors from the `System` are propagated.
     """
     mapping = context.mappings[POLICY]
     natural = mapping.write(system.side, {"policy_number": number}, None)
-    found = [one for one in await system.find(POLICY, natural=natural) if not one.gone]
+    found = [record for record in await system.find(POLICY, natural=natural) if not record.gone]
     if not found:
         for ref in await database.read(lambda tx: _known_refs(tx, context, system.side, number)):
-            seen = await system.read(POLICY, ref)
-            found += [seen] if seen is not None and not seen.gone else []
-    docs = [one.doc for one in found if one.doc is not None]
+            observation = await system.read(POLICY, ref)
+            found += [observation] if observation is not None and not observation.gone else []
+    docs = [record.doc for record in found if record.doc is not None]
     return mapping.read(system.side, docs[0]).fields if len(docs) == 1 else None
 
 
@@ -49,15 +48,15 @@ def person_of_holder(holder: Holder, number: str) -> Person:
 
 
 def matches(shown: Fields | None, holder: Person) -> IdentityVerdict:
-    """`same` only where the policy is this person's beyond doubt; a changed number is the former one."""
+    """Return `same` only if the policy is certainly the holder's, under its current or previous number."""
     if shown is None or holder.policy_number is None:
         return IdentityVerdict("ambiguous", ("policy",))
     return same_person(person_of(shown, former=(holder.policy_number,)), holder)
 
 
 def _known_refs(tx: Transaction, context: Context, side: Side, number: str) -> list[str]:
-    """The refs of the policy that this number led to once."""
+    """Return the references of the stored policies that have or had this number."""
     group = patients.group(tx, links.patient_index(context.cipher, number))
-    ids = [id_ for one in sorted(group) for id_ in pairs.ids_of_patient(tx, one, (POLICY,))]
+    ids = [id_ for patient in sorted(group) for id_ in pairs.ids_of_patient(tx, patient, (POLICY,))]
     rows = context.stored(tx, ids).values()
     return [ref for row in rows if row.state != PairState.CLOSED and (ref := row.pair.side(side).ref)]

@@ -1,4 +1,4 @@
-"""Rows of a list of consents: their normal forms, and why one cannot be linked."""
+"""Normalization and validation of the rows in a consent list."""
 
 from __future__ import annotations
 
@@ -24,32 +24,31 @@ from medmost.store.transaction import Transaction
 
 
 class ConsentRow(msgspec.Struct, frozen=True, kw_only=True):
-    """A row that says whom to link: everything in its normal form. `place` counts the rows from 1."""
+    """A normalized import row. `place` is the row number, starting at 1."""
 
     place: int
     wish: LinkRequest
     birth_date: str | None
-    """YYYY-MM-DD, where the list tells it."""
+    """The birth date as YYYY-MM-DD, if the row has one."""
 
 
 def read_row(place: int, row: dict[str, Any], today: date) -> ConsentRow:
-    """Reads a row as people write it.
+    """Parse and normalize a row of user input.
 
-    Raises:
-        Refused: MM-LINK-POLICY, MM-LINK-ACCOUNT, MM-LINK-CONSENT, MM-LINK-BORN, with the field that is wrong.
+    Raises Refused (MM-LINK-POLICY, MM-LINK-ACCOUNT, MM-LINK-CONSENT or MM-LINK-BORN) with the invalid field.
     """
     consent = dict(row.get("consent") or {})
-    wish = LinkRequest(
+    request = LinkRequest(
         account="".join(parse.plain_number(_text(row, "oid")).split()),
         policy_number=_policy_number(_text(row, "policy_number")),
         consent=consent,
         consent_hash=hashlib.sha256(orjson.dumps(consent, option=orjson.OPT_SORT_KEYS)).hexdigest(),
     )
-    check_wish(wish)
+    check_wish(request)
     if is_outside_its_period(consent, today):
         ru = "срок действия согласия истёк или ещё не начался"
         raise refused("MM-LINK-CONSENT", ru, "the consent has expired or has not started yet", "consent")
-    return ConsentRow(place=place, wish=wish, birth_date=_birth_date(_text(row, "birth_date"), today))
+    return ConsentRow(place=place, wish=request, birth_date=_birth_date(_text(row, "birth_date"), today))
 
 
 def _text(row: dict[str, Any], name: str) -> str:
@@ -70,7 +69,7 @@ def _policy_number(text: str) -> str:
             "make the column text and enter them again",
             "policy_number",
         )
-    return "".join(text.split())  # the link's own check tells what a number has to be
+    return "".join(text.split())  # `check_wish` reports the expected format
 
 
 def _birth_date(text: str, today: date) -> str | None:
@@ -80,7 +79,7 @@ def _birth_date(text: str, today: date) -> str | None:
     if len(dates) == 1:
         return dates[0].isoformat()
     if dates:
-        years = [str(one.year) for one in dates]
+        years = [str(candidate.year) for candidate in dates]
         ru, en = f"год неясен ({' или '.join(years)})", f"the year may be {' or '.join(years)}"
         raise refused(
             "MM-LINK-BORN", f"{ru}: дата рождения пишется ДД.ММ.ГГГГ", f"{en}: write DD.MM.YYYY", "birth_date"
@@ -94,11 +93,11 @@ def today(app: App) -> date:
 
 
 def known_policies(tx: Transaction, app: App, numbers: list[str]) -> set[str]:
-    """Gives those numbers under which EMIAS has shown a policy that is there yet."""
+    """Return the numbers that have a stored policy which still exists in EMIAS."""
     known = set()
     for number in numbers:
         group = patients.group(tx, links.patient_index(app.context.cipher, number))
-        ids = [id_ for one in sorted(group) for id_ in pairs.ids_of_patient(tx, one, (POLICY,))]
+        ids = [id_ for patient in sorted(group) for id_ in pairs.ids_of_patient(tx, patient, (POLICY,))]
         if any(
             row.pair.emias.presence == Presence.HERE
             for row in pairs.by_ids(tx, app.context.cipher, ids).values()
@@ -113,7 +112,7 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
     Return the row with the verified holder, or the error. If EMIAS did not respond, its `means` is "wait".
     """
     try:
-        shown = await policy_at(app.context, app.database, app.systems[Side.EMIAS], row.wish.policy_number)
+        policy = await policy_at(app.context, app.database, app.systems[Side.EMIAS], row.wish.policy_number)
     except Unusable:
         raise
     except Refused as error:
@@ -125,7 +124,7 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
             f"not checked, not linked: {error.en}",
         )
         return Refused(error.code, ru, en, means="wait")
-    if shown is None:
+    if policy is None:
         ru, en = (
             titled("ЕМИАС не знает полиса с таким номером"),
             titled("EMIAS knows no policy with this number"),
@@ -134,18 +133,18 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
             ru += ": возможно, таблица округлила его последние цифры"
             en += ": a spreadsheet may have rounded its last digits"
         return refused("MM-LINK-PERSON", ru, en, "policy_number")
-    if row.birth_date is None and shown.get("policy_number") != row.wish.policy_number:
-        # The number that this one has become, or a system that takes no notice of what is searched for.
+    if row.birth_date is None and policy.get("policy_number") != row.wish.policy_number:
+        # Either the policy has a new number, or the system ignored the search parameters.
         ru = titled("под этим номером ЕМИАС показывает полис с другим: впишите и дату рождения")
         en = titled("EMIAS shows a policy with another number for it: enter the birth date, too")
         return refused("MM-LINK-PERSON", ru, en, "birth_date")
-    if row.birth_date is not None and shown.get("birth_date") != row.birth_date:
+    if row.birth_date is not None and policy.get("birth_date") != row.birth_date:
         ru, en = (
             titled("полис и дата рождения не подтверждены ЕМИАС"),
             titled("EMIAS does not confirm the person"),
         )
         return refused("MM-LINK-PERSON", ru, en, "birth_date")
-    wish = msgspec.structs.replace(
-        row.wish, holder=person_of(shown), birth_date_checked=row.birth_date is not None
+    request = msgspec.structs.replace(
+        row.wish, holder=person_of(policy), birth_date_checked=row.birth_date is not None
     )
-    return msgspec.structs.replace(row, wish=wish)
+    return msgspec.structs.replace(row, wish=request)

@@ -1,4 +1,4 @@
-"""Links between accounts and policies: made on paper consents, listed, answered for, ended."""
+"""Requests and responses for creating, listing, confirming and revoking links."""
 
 from __future__ import annotations
 

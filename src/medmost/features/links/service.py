@@ -1,4 +1,4 @@
-"""Links between accounts and policies: listed and ended."""
+"""Operations that list, find, confirm and revoke links."""
 
 from __future__ import annotations
 
@@ -31,20 +31,18 @@ LIST_PART = 500
 
 
 async def list_links(app: App, request: ListLinks) -> list[Link]:
-    """Returns the links behind the id `after`; `limit`: so many at most.
+    """Return up to `limit` links with an ID greater than `after`.
 
-    A long list is read in parts: whatever else the process has to do goes on in between.
-
-    Raises:
-        Fatal MM-LINK-STATE: there is no such state.
+    A long list is read in batches so that other tasks can run in between. Raises Fatal MM-LINK-STATE if the
+    state filter is invalid.
     """
     after, limit = request.after or 0, request.limit
-    chosen = await app.database.read(partial(_chosen, app=app, request=request))
+    link_filter = await app.database.read(partial(_link_filter, app=app, request=request))
     rows: list[Link] = []
     while limit is None or len(rows) < limit:
         size = LIST_PART if limit is None else min(LIST_PART, limit - len(rows))
         part = await app.database.read(
-            partial(links.page, cipher=app.context.cipher, after=after, limit=size, chosen=chosen)
+            partial(links.page, cipher=app.context.cipher, after=after, limit=size, chosen=link_filter)
         )
         rows += [_line(link, values=request.values) for link in part]
         if len(part) < size:
@@ -54,7 +52,7 @@ async def list_links(app: App, request: ListLinks) -> list[Link]:
     return rows
 
 
-def _chosen(tx: Transaction, app: App, request: ListLinks) -> links.LinkFilter:
+def _link_filter(tx: Transaction, app: App, request: ListLinks) -> links.LinkFilter:
     if request.state and request.state not in STATES:
         allowed = ", ".join(STATES)
         ru, en = (
@@ -89,10 +87,9 @@ def _line(link: links.Link, *, values: bool = False) -> Link:
 
 
 async def find_links(app: App, request: FindLinks) -> list[Link]:
-    """Returns the links of a person, oldest first.
+    """Return a patient's links, oldest first.
 
-    Raises:
-        Fatal MM-CLI-SEARCH: that is no number of a policy, SNILS or account.
+    Raises Fatal MM-CLI-SEARCH if the text is not a policy number, SNILS or account number.
     """
     text, cipher = request.text.strip(), app.context.cipher
     snils, policy = parse.snils(text), parse.policy_number(text)
@@ -116,16 +113,15 @@ async def find_links(app: App, request: FindLinks) -> list[Link]:
 
 
 def masked(key: str) -> str:
-    """Its last four digits, and of a long one the first two."""
-    shown = key[:2] if len(key) > 12 else ""
-    return f"{shown}{'*' * max(len(key) - len(shown) - 4, 4)}{key[-4:]}"
+    """Mask a key except for its last four characters and, if it is long, its first two."""
+    prefix = key[:2] if len(key) > 12 else ""
+    return f"{prefix}{'*' * max(len(key) - len(prefix) - 4, 4)}{key[-4:]}"
 
 
 async def follow_link(app: App, request: FollowLink) -> Followed:
-    """Records whose policy it is that may be a linked person's new one. `same`: the link follows to it.
+    """Record whether a new policy belongs to a linked patient. If `same` is true, the link moves to it.
 
-    Raises:
-        Fatal MM-CLI-NOTHELD: nobody is asked about this pair.
+    Raises Fatal MM-CLI-NOTHELD if the pair is not waiting for this decision.
     """
     pair, same = request.pair, request.same
     if not await app.database.write(
@@ -135,7 +131,7 @@ async def follow_link(app: App, request: FollowLink) -> Followed:
             "MM-CLI-NOTHELD", f"О паре {pair} никто не спрашивает", f"nobody is asked about pair {pair}"
         )
     if same and not app.engine.running:
-        await app.engine.poll_once([])  # what had gathered for the new number
+        await app.engine.poll_once([])  # read the backlog for the new number
         await app.engine.run_until_idle()
     return Followed(pair, same)
 
@@ -174,7 +170,7 @@ async def confirm_link(app: App, request: ConfirmLink) -> Link:
 
 
 async def revoke_link(app: App, request: RevokeLink) -> Revoked:
-    """Ends a link. Raises Fatal MM-LINK-NONE where none is active under this id."""
+    """Revoke a link. Raises Fatal MM-LINK-NONE if no active link has this ID."""
     if not await withdraw_durably(app.context, app.database, request.id, request.actor):
         ru, en = f"Действующего подключения {request.id} нет", f"there is no active link {request.id}"
         raise Fatal("MM-LINK-NONE", ru, en)

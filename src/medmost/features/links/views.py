@@ -1,4 +1,4 @@
-"""Links between accounts and policies on consents given on paper: the link officer's page."""
+"""The console page on which a link officer manages links and enters paper consents."""
 
 from __future__ import annotations
 
@@ -23,44 +23,60 @@ LINKS: Final = {"right": Right.LINKS}
 async def _page(
     request: Asked, ports: ConsolePorts, trouble: MedmostError | None = None, **form: Any
 ) -> Response[str]:
-    """The list and the form. `entered` and `wrong`: what a refused form held, and the field to put right."""
-    chosen = _choice(request)
-    wish = ListLinks(
-        chosen.get("after"),
+    """Render the list and the form.
+
+    After an error, `entered` is the input and `wrong` is the invalid field.
+    """
+    filters = _filters(request)
+    query = ListLinks(
+        filters.get("after"),
         A_PAGE + 1,
-        state=chosen.get("state"),
-        clinic=chosen.get("clinic"),
-        patient=chosen_number(chosen, "patient"),
-        **chosen_days(chosen),
+        state=filters.get("state"),
+        clinic=filters.get("clinic"),
+        patient=chosen_number(filters, "patient"),
+        **chosen_days(filters),
     )
-    rows = await ports.run(wish)
-    exported = {"state": wish.state, "clinic": wish.clinic, "patient": wish.patient,
-                "since": wish.since, "before": wish.before}  # fmt: skip
+    rows = await ports.run(query)
+    exported = {
+        "state": query.state,
+        "clinic": query.clinic,
+        "patient": query.patient,
+        "since": query.since,
+        "before": query.before,
+    }
     return screen(
-        request, "links.html", rows=rows[:A_PAGE], more=rows[A_PAGE - 1].id if len(rows) > A_PAGE else None,
-        asked=chosen, exported=exported, states=STATES, clinics=await ports.run(ListClinics()),
-        trouble=trouble, wanted=form.get("wanted", ""),
-        entered=form.get("entered") or {}, wrong=form.get("wrong"),
-    )  # fmt: skip
+        request,
+        "links.html",
+        rows=rows[:A_PAGE],
+        more=rows[A_PAGE - 1].id if len(rows) > A_PAGE else None,
+        asked=filters,
+        exported=exported,
+        states=STATES,
+        clinics=await ports.run(ListClinics()),
+        trouble=trouble,
+        wanted=form.get("wanted", ""),
+        entered=form.get("entered") or {},
+        wrong=form.get("wrong"),
+    )
 
 
-def _choice(request: Asked) -> dict[str, Any]:
-    """Returns the filters of the list. `patient` is the id of a consent: no address names a person."""
-    chosen = choice_of(request, "clinic", "patient", "since", "until")
-    if chosen.get("state") not in STATES:
-        chosen.pop("state", None)
-    return chosen
+def _filters(request: Asked) -> dict[str, Any]:
+    """Return the list filters. `patient` is a link ID, so the URL contains no personal data."""
+    filters = choice_of(request, "clinic", "patient", "since", "until")
+    if filters.get("state") not in STATES:
+        filters.pop("state", None)
+    return filters
 
 
 @get("/links", include_in_schema=False, opt=LINKS)
 async def links(request: Asked, ports: Ports) -> Response[str]:
-    """A page of links, oldest first; policy numbers are masked."""
+    """Show a page of links, oldest first, with masked policy numbers."""
     return await _page(request, ports)
 
 
 @post("/links", include_in_schema=False, opt=LINKS, status_code=200)
 async def add(request: Asked, ports: Ports) -> Response[str] | Redirect:
-    """Links one policy on a paper consent; EMIAS confirms the person by the birth date."""
+    """Link one policy based on a paper consent. The birth date is verified with EMIAS."""
     form = await request.form()
     entered = {
         name: str(form.get(name, "")).strip() for name in ("oid", "policy_number", "birth_date", "paper")
@@ -69,21 +85,21 @@ async def add(request: Asked, ports: Ports) -> Response[str] | Redirect:
     linked = await ports.run(ImportLinks([row], deliver=True))
     if linked.refused:
         refused = linked.refused[0]
-        wrong = "paper" if refused.field == "consent" else refused.field or ""
+        invalid_field = "paper" if refused.field == "consent" else refused.field or ""
         error = Fatal(refused.code, refused.ru, refused.en)
-        return await _page(request, ports, error, entered=entered, wrong=wrong)
+        return await _page(request, ports, error, entered=entered, wrong=invalid_field)
     return Redirect("/links?said=linked", status_code=303)
 
 
 @post("/links/search", include_in_schema=False, opt=LINKS, status_code=200)
 async def search(request: Asked, ports: Ports) -> Response[str] | Redirect:
-    """Narrows the list to one person; what was typed goes in the body, never in an address."""
-    wanted = str((await request.form()).get("text", ""))
+    """Filter the list by patient. The search text is sent in the body so that it never appears in a URL."""
+    search_text = str((await request.form()).get("text", ""))
     try:
-        consents = await ports.run(FindLinks(wanted))
+        consents = await ports.run(FindLinks(search_text))
     except MedmostError as error:
-        return await _page(request, ports, error, wanted=wanted)
-    address = list_address(_choice(request), patient=consents[0].id if consents else 0)
+        return await _page(request, ports, error, wanted=search_text)
+    address = list_address(_filters(request), patient=consents[0].id if consents else 0)
     return Redirect(f"/links{address}", status_code=303)
 
 
@@ -99,6 +115,6 @@ async def confirm(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redi
 
 @post("/links/{id_:int}/revoke", include_in_schema=False, opt=LINKS, status_code=303)
 async def revoke(ports: Ports, id_: Id) -> Redirect:
-    """The consent is withdrawn: nothing more is carried, what was kept is erased."""
+    """Revoke a link, which stops synchronization and erases the stored records."""
     await ports.run(RevokeLink(id_))
     return Redirect("/links?said=revoked", status_code=303)

@@ -1,7 +1,7 @@
-"""The consent a citizen gives: a document of its own, with a version, in both languages (152-ФЗ art. 9 p. 4).
+"""The citizen's consent: a separate, versioned document in both languages (152-ФЗ, article 9, part 4).
 
-Each new wording gets a new version; what somebody agreed to is kept with the state by its hash,
-so that it can be printed years later as it was read.
+Each change to the text requires a new version. The accepted text is stored by its hash, so it can be printed
+years later exactly as the citizen read it.
 """
 
 from __future__ import annotations
@@ -71,11 +71,11 @@ _MOSCOW: Final = {
     "ru": ("Единой медицинской\nинформационно-аналитической системой Москвы (ЕМИАС)", "системой ЕМИАС"),
     "en": ("the Unified\nMedical Information and Analytical System of Moscow (EMIAS)", "EMIAS"),
 }
-"""EMIAS by its full name, and what stands there before the title of another system."""
+"""The full name of EMIAS, and the text that replaces it if another system is configured."""
 
 
 class Document(msgspec.Struct, frozen=True):
-    """What is shown and agreed to. `sha256` is of exactly this text."""
+    """The document that a citizen reads and accepts. `sha256` is the hash of `text`."""
 
     version: str
     lang: Lang
@@ -84,7 +84,7 @@ class Document(msgspec.Struct, frozen=True):
 
 
 def document(lang: Lang, operator: str) -> Document:
-    """The present wording. `operator`: name and address of who runs medmost (setting legal.operator)."""
+    """Return the current consent. `operator` is the data controller's name and address (legal.operator)."""
     text = _TEXTS[lang]
     if titled("EMIAS") != "EMIAS":
         text = titled(text.replace(*_MOSCOW[lang]))
@@ -93,24 +93,24 @@ def document(lang: Lang, operator: str) -> Document:
 
 
 def given(tx: Transaction, read: Document, at: datetime, *, representative: str | None) -> dict[str, Any]:
-    """What the link keeps of a consent; the text itself is kept once for everybody, by its hash.
+    """Return the consent details to store with a link, and store the text once under its hash.
 
-    `representative`: the account that consents for a child.
+    `representative` is the account that consents on behalf of a child.
     """
     if settings.setting(tx, _name(read.sha256)) is None:
         settings.set_setting(tx, _name(read.sha256), read.text)
-    members = {
+    details = {
         "by": "esia",
         "version": read.version,
         "lang": read.lang,
         "sha256": read.sha256,
         "at": at.isoformat(),
     }
-    return members | ({"representative": representative} if representative else {})
+    return details | ({"representative": representative} if representative else {})
 
 
 def text_of(tx: Transaction, consent: dict[str, Any]) -> str | None:
-    """The words of a consent as they were read; None for one on paper, whose paper is elsewhere."""
+    """Return the accepted text of a consent, or None for a paper consent."""
     digest = consent.get("sha256")
     return settings.setting(tx, _name(digest)) if consent.get("by") == "esia" and digest else None
 

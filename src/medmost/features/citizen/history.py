@@ -1,4 +1,4 @@
-"""What flowed for one policy, and why something may be missing: told to the person it is about."""
+"""A citizen's view of the records synchronized for a policy, and the reasons why some may be missing."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 
-SHOWN: Final = 100  # records on the page, newest first; the export has all
+SHOWN: Final = 100  # records on the page, newest first; the export includes all
 _WHEN: Final = {"visit": "starts_at", "result": "issued_at", "vaccination": "date", "request": "submitted_at"}
 _WHAT: Final = {
     "visit": ("speciality_name", "doctor_name"),
@@ -40,19 +40,20 @@ _HELD: Final = (
 
 
 class Flowed(msgspec.Struct, frozen=True, kw_only=True):
-    """One record.
+    """A summary of one record.
 
-    `state`: both (level), coming (on its way), checked (a person looks), waiting (held by a stage).
+    `state` is `both` (in sync), `coming` (pending), `checked` (under manual review) or `waiting` (held by the
+    rollout stage).
     """
 
     kind: str
-    when: str  # as in the record: a date or a Moscow time
+    when: str  # a canonical date or Moscow time
     what: str
     state: str
 
 
 class Why(msgspec.Struct, frozen=True):
-    """Why a kind may lack something: a code of the page's texts, and a number or a time for it."""
+    """The reason why records of a kind may be missing: a message key and an optional count or time."""
 
     kind: str
     code: str
@@ -61,24 +62,24 @@ class Why(msgspec.Struct, frozen=True):
 
 class Story(msgspec.Struct, frozen=True):
     flowed: list[Flowed]
-    more: int  # records beyond those shown
+    more: int  # the number of records that are not listed
     why: list[Why]
 
 
 def tell(tx: Transaction, context: Context, choice: Choice, standing: dict[str, Any], lang: str) -> Story:
-    """`standing` as `sync.engine.status.status` tells it."""
+    """Return a policy's history. `standing` is the result of `sync.engine.status.status`."""
     rows, withheld = _rows(tx, context, choice)
     flowed = sorted(
-        (_flowed(row) for row in rows if row.state not in (PairState.CLOSED, PairState.NO_CONSENT)),
+        (_summary(row) for row in rows if row.state not in (PairState.CLOSED, PairState.NO_CONSENT)),
         key=_newest,
     )
     now = context.clock.now()
-    why = [_why(kind, rows + withheld, standing, now, lang) for kind in personal_kinds(context)]
+    why = [_missing_reason(kind, rows + withheld, standing, now, lang) for kind in personal_kinds(context)]
     return Story(flowed[:SHOWN], max(0, len(flowed) - SHOWN), why)
 
 
 def export(tx: Transaction, context: Context, choices: Iterable[Choice]) -> dict[str, Any]:
-    """All that is kept of these policies, in the systems' common words (canonical fields)."""
+    """Return the stored data of these policies as canonical fields."""
     policies = []
     for choice in choices:
         link = choice.link
@@ -91,7 +92,7 @@ def export(tx: Transaction, context: Context, choices: Iterable[Choice]) -> dict
         }
         policy |= {
             "linked_at": _iso(link.created_at),
-            "records": [_whole(row) for row in _rows(tx, context, choice)[0]],
+            "records": [_exported_record(row) for row in _rows(tx, context, choice)[0]],
         }
         policies.append(policy)
     return {"medmost": 1, "made_at": _iso(context.clock.now()), "policies": policies}
@@ -116,44 +117,44 @@ def _rows(tx: Transaction, context: Context, choice: Choice) -> tuple[list[PairR
 
 
 def _fields(row: PairRow) -> Fields:
-    """What EMIAS says of it, and where it is not there, Gosuslugi."""
+    """Return the EMIAS fields, or the Gosuslugi fields if EMIAS does not have the record."""
     return row.pair.emias.now or row.pair.gosuslugi.now or {}
 
 
-def _flowed(row: PairRow) -> Flowed:
+def _summary(row: PairRow) -> Flowed:
     kind, fields = row.pair.kind, _fields(row)
-    what = " · ".join(str(fields[name]) for name in _WHAT.get(kind, ()) if fields.get(name))
+    summary = " · ".join(str(fields[name]) for name in _WHAT.get(kind, ()) if fields.get(name))
     state = "both" if row.state == PairState.LEVEL else "checked" if row.state in _HELD else "coming"
-    return Flowed(kind=kind, when=str(fields.get(_WHEN.get(kind, ""), "") or ""), what=what, state=state)
+    return Flowed(kind=kind, when=str(fields.get(_WHEN.get(kind, ""), "") or ""), what=summary, state=state)
 
 
-def _newest(one: Flowed) -> tuple[int, ...]:
-    """Later times first; texts of one form compare as they stand."""
-    return tuple(-ord(sign) for sign in one.when)
+def _newest(record: Flowed) -> tuple[int, ...]:
+    """Return a sort key for newest first. Canonical times can be compared as strings."""
+    return tuple(-ord(char) for char in record.when)
 
 
-def _why(kind: str, rows: list[PairRow], standing: dict[str, Any], now: float, lang: str) -> Why:
-    """The first that applies, gravest first."""
-    numbers = standing["kinds"].get(kind, {})
-    own = [row for row in rows if row.pair.kind == kind]
-    if any(brake["kind"] in ("", kind) for brake in standing["brakes"]) or numbers.get("paused"):
+def _missing_reason(kind: str, rows: list[PairRow], status: dict[str, Any], now: float, lang: str) -> Why:
+    """Return the most severe reason that applies."""
+    stats = status["kinds"].get(kind, {})
+    kind_rows = [row for row in rows if row.pair.kind == kind]
+    if any(brake["kind"] in ("", kind) for brake in status["brakes"]) or stats.get("paused"):
         return Why(kind, "held")
-    if not Stage(numbers.get("stage", Stage.OBSERVE)).share:
+    if not Stage(stats.get("stage", Stage.OBSERVE)).share:
         return Why(kind, "stage")
-    silent = [side for side in Side if not standing["systems"][side.value]["reachable"]]
-    if silent:
-        return Why(kind, f"silent_{silent[0].value}")
-    checked = sum(row.state in _HELD for row in own)
-    if checked:
-        return Why(kind, "checked", str(checked))
-    coming = sum(row.state not in (PairState.LEVEL, PairState.CLOSED, *_HELD) for row in own)
-    if coming:
-        return Why(kind, "coming", str(coming))
-    age = numbers.get("freshness_seconds")
+    unreachable = [side for side in Side if not status["systems"][side.value]["reachable"]]
+    if unreachable:
+        return Why(kind, f"silent_{unreachable[0].value}")
+    held = sum(row.state in _HELD for row in kind_rows)
+    if held:
+        return Why(kind, "checked", str(held))
+    pending = sum(row.state not in (PairState.LEVEL, PairState.CLOSED, *_HELD) for row in kind_rows)
+    if pending:
+        return Why(kind, "coming", str(pending))
+    age = stats.get("freshness_seconds")
     return Why(kind, "all", "" if age is None else moscow_time(now - age, lang))
 
 
-def _whole(row: PairRow) -> dict[str, Any]:
+def _exported_record(row: PairRow) -> dict[str, Any]:
     sides = {side.value: row.pair.side(side).now for side in Side if row.pair.side(side).now is not None}
     return {"kind": row.pair.kind, "state": row.state, **sides}
 

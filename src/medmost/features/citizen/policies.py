@@ -1,4 +1,4 @@
-"""«Мои полисы»: each policy of whoever has logged in and of the children, and how it stands with us."""
+"""The «Мои полисы» list: the policies of the logged-in citizen and their children, with their link status."""
 
 from __future__ import annotations
 
@@ -20,57 +20,62 @@ from medmost.systems.gosuslugi.policy_holders import Holder, Policy
 
 
 class Choice(msgspec.Struct, frozen=True, kw_only=True):
-    """A policy on the page. `number` is for the citizen's own eyes; `at` names it in forms instead."""
+    """A policy on the page. `number` is only displayed, and forms refer to the policy by its index, `at`."""
 
     at: int
     number: str
     insurer: str
     holder: Holder
     verified: bool
-    link: Link | None  # in force, of this policy under whatever number it had
-    other: bool = False  # the person has another policy linked
+    link: Link | None  # the active link, under any current or previous number
+    other: bool = False  # the holder has linked a different policy
     of_age: bool = True  # the holder's age permits this account to consent
     obstacle: str = ""
     """Why nothing is sent, or why this account cannot consent: `suspended`, `ended`, `too_young`, `adult`."""
 
 
 def choices_of(tx: Transaction, context: Context, holders: Iterable[Holder]) -> list[Choice]:
-    """In the order in which ЕСИА tells of them.
-
-    A number that a policy once had, or has now, is that policy: it is told of once, by the first.
-    """
-    found: list[Choice] = []
+    """Return the holders' policies in ЕСИА order. A policy with several numbers is listed only once."""
+    choices: list[Choice] = []
     work = WorkingSet(tx, context)
     for holder in holders:
-        own = next(iter(links.of_accounts(tx, context.cipher, [holder.oid])), None)
-        if own is not None and _is_adult_child(work, holder) and not expiry_of(own, context.ages, work.now):
-            own = None  # a former representative has no access to an adult's own link
+        account_link = next(iter(links.of_accounts(tx, context.cipher, [holder.oid])), None)
+        if (
+            account_link is not None
+            and _is_adult_child(work, holder)
+            and not expiry_of(account_link, context.ages, work.now)
+        ):
+            account_link = None  # a former representative has no access to an adult's own link
         listed = set[bytes]()
-        for policy in holder.policies or _linked_policy(holder, own):
-            number = _current_number(work, policy.number, own)
+        for policy in holder.policies or _linked_policy(holder, account_link):
+            number = _current_number(work, policy.number, account_link)
             index = links.patient_index(context.cipher, number)
             if index in listed:
                 continue
             group = work.group(index)
             listed |= group
-            link = own if own and links.patient_index(context.cipher, own.policy_number) in group else None
-            found.append(
+            link = (
+                account_link
+                if account_link and links.patient_index(context.cipher, account_link.policy_number) in group
+                else None
+            )
+            choices.append(
                 Choice(
-                    at=len(found),
+                    at=len(choices),
                     number=number,
                     insurer=policy.insurer,
                     holder=holder,
                     verified=policy.verified,
                     link=link,
-                    other=own is not None
+                    other=account_link is not None
                     and link is None
-                    and own.suspension is None
+                    and account_link.suspension is None
                     and not can_extend_account_link(tx, context, holder.oid, number),
                     of_age=may_consent(work, holder),
                     obstacle=_obstacle(work, holder, number, link),
                 )
             )
-    return found
+    return choices
 
 
 def may_consent(work: WorkingSet, holder: Holder) -> bool:
@@ -87,20 +92,24 @@ def _is_adult_child(work: WorkingSet, holder: Holder) -> bool:
     return holder.child and born is not None and age(born, work.now) >= work.context.ages.representation_ends
 
 
-def _linked_policy(holder: Holder, own: Link | None) -> tuple[Policy, ...]:
+def _linked_policy(holder: Holder, account_link: Link | None) -> tuple[Policy, ...]:
     """Return the linked policy if ЕСИА lists none, so that its holder can still see and withdraw the link."""
-    if own is None or own.holder is None:
+    if account_link is None or account_link.holder is None:
         return ()
-    verdict = compare_with_consenter(own.holder, person_of_holder(holder, own.policy_number))
-    return (Policy(number=own.policy_number, verified=True),) if verdict.answer == "same" else ()
+    verdict = compare_with_consenter(
+        account_link.holder, person_of_holder(holder, account_link.policy_number)
+    )
+    return (Policy(number=account_link.policy_number, verified=True),) if verdict.answer == "same" else ()
 
 
-def _current_number(work: WorkingSet, number: str, own: Link | None) -> str:
+def _current_number(work: WorkingSet, number: str, account_link: Link | None) -> str:
     """Replace a number that ЕСИА still lists, but that is another patient's now, with the corrected one."""
-    if own is None or number not in own.previous_numbers:
+    if account_link is None or number not in account_link.previous_numbers:
         return number
-    listed, current = (links.patient_index(work.context.cipher, text) for text in (number, own.policy_number))
-    return number if work.same_patient(current, listed) else own.policy_number
+    listed, current = (
+        links.patient_index(work.context.cipher, text) for text in (number, account_link.policy_number)
+    )
+    return number if work.same_patient(current, listed) else account_link.policy_number
 
 
 def _obstacle(work: WorkingSet, holder: Holder, number: str, link: Link | None) -> str:

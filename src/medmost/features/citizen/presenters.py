@@ -1,4 +1,4 @@
-"""What the citizen's page shows, in plain words and both languages."""
+"""View models for the citizen's pages, in Russian and English."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ __all__ = ["TEXTS", "choices_of", "paper_of", "story_of"]
 
 class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
     at: int
-    number: str  # shown in part: somebody may look over a shoulder
+    number: str  # masked to protect it from onlookers
     insurer: str
     holder: str
     child: bool
@@ -26,29 +26,29 @@ class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
     withdrawable: bool
     renewable: bool  # a new consent can replace the link
     since: str
-    paper: bool  # consented to on this page, so that there is a document to print
+    paper: bool  # the consent was given online, so it can be printed
 
 
 def choices_of(choices: list[Choice], lang: Lang) -> list[ChoiceView]:
     return [
         ChoiceView(
-            at=one.at,
-            number=part_of(one.number),
-            insurer=one.insurer,
-            holder=one.holder.name,
-            child=one.holder.child,
-            state=_state(one),
-            withdrawable=one.link is not None,
-            renewable=one.of_age and one.obstacle in ("ended", "too_young"),
-            since=moscow_time(one.link.created_at, lang) if one.link else "",
-            paper=bool(one.link and one.link.consent.get("by") == "esia"),
+            at=choice.at,
+            number=part_of(choice.number),
+            insurer=choice.insurer,
+            holder=choice.holder.name,
+            child=choice.holder.child,
+            state=_state(choice),
+            withdrawable=choice.link is not None,
+            renewable=choice.of_age and choice.obstacle in ("ended", "too_young"),
+            since=moscow_time(choice.link.created_at, lang) if choice.link else "",
+            paper=bool(choice.link and choice.link.consent.get("by") == "esia"),
         )
-        for one in choices
+        for choice in choices
     ]
 
 
 def part_of(number: str) -> str:
-    """The first and the last four signs."""
+    """Mask a number except for its last four characters and, if it is long, its first four."""
     return f"{number[:4]} ···· ···· {number[-4:]}" if len(number) > 8 else f"···· {number[-4:]}"
 
 
@@ -61,7 +61,7 @@ class FlowedView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WhyView(msgspec.Struct, frozen=True, kw_only=True):
-    """`kind`: every one of which the text is true."""
+    """A status message. `kind` lists all the kinds to which it applies."""
 
     kind: str
     text: str
@@ -75,25 +75,25 @@ class StoryView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def story_of(story: Story, lang: Lang, titles: Titles = MappingProxyType({})) -> StoryView:
-    words = TEXTS[lang]
+    texts = TEXTS[lang]
     flowed = [
         FlowedView(
-            kind=words.get(f"one_{one.kind}") or kind_name(one.kind, lang, titles),
-            when=_when(one.when, lang),
-            what=one.what,
-            state=one.state,
-            label=words[f"record_{one.state}"],
+            kind=texts.get(f"one_{item.kind}") or kind_name(item.kind, lang, titles),
+            when=_when(item.when, lang),
+            what=item.what,
+            state=item.state,
+            label=texts[f"record_{item.state}"],
         )
-        for one in story.flowed
+        for item in story.flowed
     ]
     why: dict[tuple[str, bool], list[str]] = {}
-    for one in story.why:
-        text = words[f"why_{one.code}" if one.detail or one.code != "all" else "why_soon"].format(
-            detail=one.detail
+    for item in story.why:
+        text = texts[f"why_{item.code}" if item.detail or item.code != "all" else "why_soon"].format(
+            detail=item.detail
         )
-        why.setdefault((text, one.code == "all"), []).append(kind_name(one.kind, lang, titles))
-    alike = [WhyView(kind=", ".join(kinds), text=text, good=good) for (text, good), kinds in why.items()]
-    return StoryView(flowed=flowed, more=story.more, why=alike)
+        why.setdefault((text, item.code == "all"), []).append(kind_name(item.kind, lang, titles))
+    grouped = [WhyView(kind=", ".join(kinds), text=text, good=good) for (text, good), kinds in why.items()]
+    return StoryView(flowed=flowed, more=story.more, why=grouped)
 
 
 class PaperView(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,7 +105,7 @@ class PaperView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def paper_of(choice: Choice, lang: Lang) -> PaperView:
-    """The head of a printed consent: who, which policy, when, which wording."""
+    """Return the header of a printed consent: holder, policy, date and version."""
     link, holder = choice.link, choice.holder
     names = (holder.last_name, holder.first_name, holder.patronymic)
     return PaperView(
@@ -117,18 +117,18 @@ def paper_of(choice: Choice, lang: Lang) -> PaperView:
     )
 
 
-def _state(one: Choice) -> str:
-    if one.obstacle:
-        return one.obstacle
-    if one.link is not None:
+def _state(choice: Choice) -> str:
+    if choice.obstacle:
+        return choice.obstacle
+    if choice.link is not None:
         return "linked"
-    if one.other:
+    if choice.other:
         return "other"
-    return "free" if one.verified else "unverified"
+    return "free" if choice.verified else "unverified"
 
 
 def _when(text: str, lang: Lang) -> str:
-    """A canonical date or Moscow time as people of that language write it; anything else as it stands."""
+    """Format a canonical date or time for the language. Any other text is returned unchanged."""
     try:
         at = datetime.fromisoformat(text)
     except ValueError:

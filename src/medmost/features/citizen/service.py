@@ -1,4 +1,4 @@
-"""What a citizen can do: log in, see the policies, consent, link, look, take a copy, withdraw."""
+"""Citizen actions: log in, list and link policies, view and export records, and withdraw consent."""
 
 from __future__ import annotations
 
@@ -34,9 +34,10 @@ CITIZEN: Final = "citizen"
 
 
 class Linking:
-    """`console` is the console's public address, `portal` the origin a citizen may be sent back to.
+    """The service behind the citizen's pages.
 
-    `standing` tells the state of the exchange (`sync.engine.status.status`).
+    `console` is the console's public URL, and `portal` is the only origin to which a citizen may be
+    redirected back. `standing` returns the synchronization status (`sync.engine.status.status`).
     """
 
     def __init__(
@@ -55,43 +56,42 @@ class Linking:
         self.home, self.secure = console + "/link", console.startswith("https://")
         self._visits = Visits()
 
-    # ------------------------------------------------------------ who it is
+    # Authentication
     def visit(self, cookie: str | None) -> Visit | None:
-        """The logged-in visit of this browser, or None."""
-        found = self._visits.find(cookie, self._context.clock.now())
-        return found if found is not None and found.account is not None else None
+        """Return the browser's authenticated session, or None."""
+        session = self._visits.find(cookie, self._context.clock.now())
+        return session if session is not None and session.account is not None else None
 
     def allowed_return(self, wish: str) -> str | None:
-        """An address of Gosuslugi as it stands in the settings; None for any other: we lead nobody astray."""
+        """Return the URL if it has the configured Gosuslugi origin, or None. This prevents open redirects."""
         return wish if wish and "\\" not in wish and _origin(wish) == self._portal else None
 
     async def begin(self, back: str | None, lang: Lang) -> tuple[str, str]:
-        """The cookie and where to send the browser.
+        """Start a login, and return the session cookie and the ЕСИА URL.
 
-        Raises Refused MM-LINK-CROWDED, or what signing raises.
+        Raises Refused MM-LINK-CROWDED if the rate limit is reached. Signing errors are propagated.
         """
-        begun = self._visits.begin(back, lang, self._context.clock.now())
-        if begun is None:
+        started = self._visits.begin(back, lang, self._context.clock.now())
+        if started is None:
             raise refused(
                 "MM-LINK-CROWDED",
                 "сейчас входит слишком много людей: попробуйте через минуту",
                 "too many people are logging in just now: try again in a minute",
             )
-        cookie, visit = begun
+        cookie, visit = started
         return cookie, await self._login.address(visit.state, visit.verifier, self._back)
 
     async def finish(self, cookie: str | None, query: Mapping[str, str]) -> str:
-        """What ЕСИА sent back becomes a visit with a name; the new cookie.
+        """Complete the login from the ЕСИА callback, and return the new session cookie.
 
-        Raises:
-            Refused: MM-LINK-SESSION, MM-LINK-UNTRUSTED, MM-LINK-DECLINED, MM-LINK-ESIA, MM-LINK-TOKEN.
-            Transient: ЕСИА does not answer.
+        Raises Refused (MM-LINK-SESSION, MM-LINK-UNTRUSTED, MM-LINK-DECLINED, MM-LINK-ESIA or MM-LINK-TOKEN)
+        if the login fails, and Transient if ЕСИА does not respond.
         """
         visit = self._visits.find(cookie, self._context.clock.now())
         state = query.get("state", "")
         if visit is None or cookie is None or not visit.state or not _equal(visit.state, state):
             raise _no_session()
-        verifier, visit.state = visit.verifier, ""  # one answer per question
+        verifier, visit.state = visit.verifier, ""  # the state is single-use
         if not query.get("code"):
             raise refusal(query.get("error_description", query.get("error", "")))
         account = await self._login.account(query["code"], verifier, self._back)
@@ -101,17 +101,17 @@ class Linking:
         return self._visits.enter(cookie, account)
 
     def leave(self, cookie: str | None) -> str:
-        """Ends the visit; where the browser goes to end it at ЕСИА, too."""
+        """End the session and return the ЕСИА logout URL."""
         self._visits.leave(cookie)
         return self._login.logout(self.home)
 
-    # ------------------------------------------------------------ what there is
+    # Queries
     async def choices(self, visit: Visit) -> list[Choice]:
-        """«Мои полисы»: each policy of the person and of the person's children, and how it stands."""
+        """Return the policies of the citizen and their children, with their link status."""
         return await self._database.read(lambda tx: choices_of(tx, self._context, _holders(visit)))
 
     def document(self, lang: Lang) -> Document:
-        # a consent names whom it is given to; who gave one before can still withdraw it
+        # A consent must name the data controller. Existing consents can still be withdrawn without one.
         if not self._operator:
             raise refused(
                 "MM-LINK-CLOSED",
@@ -121,32 +121,32 @@ class Linking:
         return consent.document(lang, self._operator)
 
     async def story(self, visit: Visit, at: int, lang: Lang) -> history.Story:
-        """What flowed for a linked policy, and why something may be missing."""
+        """Return the records of a linked policy and the reasons why some may be missing."""
         choice = self._linked(await self.choices(visit), at)
         if choice.obstacle:
             return history.Story([], 0, [])
-        standing = await self._standing()
-        return await self._database.read(lambda tx: history.tell(tx, self._context, choice, standing, lang))
+        status = await self._standing()
+        return await self._database.read(lambda tx: history.tell(tx, self._context, choice, status, lang))
 
     async def paper(self, visit: Visit, at: int) -> tuple[Choice, str]:
-        """The consent of a linked policy as it was read; nothing where it was given on paper."""
+        """Return a linked policy and its accepted consent text, which is empty for a paper consent."""
         choice = self._linked(await self.choices(visit), at)
         consented = choice.link.consent if choice.link else {}
         text = await self._database.read(lambda tx: consent.text_of(tx, consented))
         return choice, text or ""
 
     async def export(self, visit: Visit) -> dict[str, Any]:
-        """Everything medmost holds of this person and the person's children, as JSON."""
-        choices = [one for one in await self.choices(visit) if one.link is not None]
+        """Return the stored data of the citizen and their children for a JSON export."""
+        choices = [choice for choice in await self.choices(visit) if choice.link is not None]
         return await self._database.read(lambda tx: history.export(tx, self._context, choices))
 
-    # ------------------------------------------------------------ acts
+    # Actions
     async def agree(self, visit: Visit, at: int, digest: str, lang: Lang) -> int:
-        """The citizen has read the document of this hash and agrees: the policy is checked and linked.
+        """Verify and link a policy after the citizen accepts the document with the hash `digest`.
 
-        Raises:
-            Refused: MM-LINK-CONSENT, MM-LINK-ATTEMPTS, MM-LINK-NOT-CONFIRMED, MM-LINK-OTHER, MM-LINK-TAKEN …
-            Transient: EMIAS does not answer; nothing was linked.
+        Raises Refused (MM-LINK-CONSENT, MM-LINK-ATTEMPTS, MM-LINK-NOT-CONFIRMED, MM-LINK-OTHER and others) if
+        the policy cannot be linked, and Transient if EMIAS does not respond. Nothing is linked in either
+        case.
         """
         choice = _chosen(await self.choices(visit), at)
         document = self.document(lang)
@@ -161,7 +161,7 @@ class Linking:
             raise refused("MM-LINK-AGE", TEXTS["ru"][key], TEXTS["en"][key])
         if choice.link is not None and not choice.obstacle:
             return choice.link.id
-        await self._prove(_account(visit), choice)
+        await self._verify_holder(_account(visit), choice)
         representative = _account(visit) if choice.holder.child else None
         id_ = await self._database.write(lambda tx: self._open(tx, choice, document, representative))
         log.info("a citizen linked a policy", link=id_)
@@ -169,7 +169,7 @@ class Linking:
         return id_
 
     async def withdraw(self, visit: Visit, at: int) -> None:
-        """Ends the link: nothing more is sent from this commit on, bodies are erased."""
+        """Revoke the link. Nothing is sent after this commit, and the record bodies are erased."""
         link = self._linked(await self.choices(visit), at).link
         if link is not None:
             await withdraw_durably(self._context, self._database, link.id, CITIZEN)
@@ -178,9 +178,12 @@ class Linking:
     async def close(self) -> None:
         await self._login.close()
 
-    # ------------------------------------------------------------ how
-    async def _prove(self, account: str, choice: Choice) -> None:
-        """Raises Refused with words that are the same whatever it was that did not fit."""
+    # Helpers
+    async def _verify_holder(self, account: str, choice: Choice) -> None:
+        """Verify the policy holder, or raise Refused.
+
+        The error does not reveal which detail did not match.
+        """
         if choice.other:
             raise refused(
                 "MM-LINK-OTHER",
@@ -194,13 +197,13 @@ class Linking:
                 "слишком много попыток: попробуйте через час или обратитесь в поддержку",
                 "too many tries: try again in an hour or ask the support",
             )
-        shown = None
+        policy = None
         if choice.verified:
-            shown = await policy_at(
+            policy = await policy_at(
                 self._context, self._database, self._engine.systems[Side.EMIAS], choice.number
             )
-        verdict = matches(shown, person_of_holder(choice.holder, choice.number))
-        if verdict.answer != "same" or shown is None or shown.get("status") == "closed":
+        verdict = matches(policy, person_of_holder(choice.holder, choice.number))
+        if verdict.answer != "same" or policy is None or policy.get("status") == "closed":
             self._visits.refused(account, now)
             log.info("a policy was not confirmed", answer=verdict.answer, reasons=list(verdict.reasons))
             raise _not_confirmed()
@@ -208,7 +211,7 @@ class Linking:
     def _open(self, tx: Transaction, choice: Choice, read: Document, representative: str | None) -> int:
         now = self._context.clock.now()
         consented = consent.given(tx, read, datetime.fromtimestamp(now, UTC), representative=representative)
-        wish = LinkRequest(
+        request = LinkRequest(
             account=choice.holder.oid,
             policy_number=choice.number,
             consent=consented,
@@ -217,9 +220,9 @@ class Linking:
             holder=person_of_holder(choice.holder, choice.number),
         )
         try:
-            opened = open_link(tx, self._context, wish)
+            opened = open_link(tx, self._context, request)
         except Refused:
-            raise _not_confirmed() from None  # whose it is, is nobody else's business
+            raise _not_confirmed() from None  # do not reveal that another account has linked it
         entry = {"act": "link.add", "links": [opened.id], "actor": CITIZEN, "consent": read.version}
         if opened.ended:
             entry["ended"] = opened.ended
@@ -227,7 +230,7 @@ class Linking:
         return opened.id
 
     async def _catch_up(self, number: str) -> None:
-        """What had gathered before the link is read now, or as soon as the systems answer."""
+        """Read the backlog from before the link, either now or when the systems are available again."""
         group = await self._database.read(
             lambda tx: patients.group(tx, links.patient_index(self._context.cipher, number))
         )
@@ -258,8 +261,8 @@ def _account(visit: Visit) -> str:
     return visit.account.oid if visit.account is not None else ""
 
 
-def _equal(one: str, other: str) -> bool:
-    return hmac.compare_digest(one.encode(), other.encode())
+def _equal(first: str, second: str) -> bool:
+    return hmac.compare_digest(first.encode(), second.encode())
 
 
 def _origin(address: str) -> str | None:

@@ -1,8 +1,8 @@
-"""Browsers on the citizen's page: few, short-lived, in memory only.
+"""Short-lived, in-memory sessions for the citizen's pages.
 
-Nothing of a session is a key to the console. A visit begins when somebody sets out for ЕСИА and gets a new
-name when they come back (no session can be planted). It ends after a quarter of an hour of silence or an hour
-in all; a restart ends every one, which costs one more login.
+These sessions grant no access to the console. A session starts with the redirect to ЕСИА and gets a new ID
+after login, which prevents session fixation. It expires after 15 minutes of inactivity or one hour in total.
+A restart ends all sessions, so citizens must log in again.
 """
 
 from __future__ import annotations
@@ -17,40 +17,40 @@ import msgspec
 from medmost.systems.gosuslugi.login import EsiaAccount
 
 IDLE, WHOLE = 15 * 60.0, 60 * 60.0
-"""Seconds."""
+"""The idle timeout and the maximum lifetime of a session, in seconds."""
 MOST: Final = 5000
 BEGINNINGS, BEGINNINGS_SECONDS = 300, 60.0
-"""Logins begun by everybody together: each costs a signature."""
+"""The global rate limit for starting a login, because each login requires a signature."""
 REFUSALS, REFUSALS_SECONDS = 5, 3600.0
-"""Policies that did not fit, per account: whoever guesses has five tries an hour."""
+"""The rate limit for failed policy verifications per account, which prevents guessing."""
 
 
 class Visit(msgspec.Struct, kw_only=True):
-    """One browser. `account` is None until ЕСИА has said who it is."""
+    """A browser session. `account` is None until ЕСИА has authenticated the user."""
 
-    state: str  # what comes back from ЕСИА
+    state: str  # the OAuth state that ЕСИА returns
     verifier: str  # PKCE
-    back: str | None  # where the browser came from: an address of Gosuslugi, checked
+    back: str | None  # the validated Gosuslugi URL to return to
     lang: str
     began: float
     seen: float
-    mark: str = ""  # goes with every form (CSRF)
+    mark: str = ""  # the CSRF token for forms
     account: EsiaAccount | None = None
 
 
 class Visits:
-    """`now` in seconds, from any monotonic clock."""
+    """The session store. `now` is in seconds on any monotonic clock."""
 
     def __init__(self) -> None:
         self._visits: OrderedDict[str, Visit] = OrderedDict()
-        self._beginnings: deque[float] = deque()
+        self._login_times: deque[float] = deque()
         self._refusals: OrderedDict[str, deque[float]] = OrderedDict()
 
     def begin(self, back: str | None, lang: str, now: float) -> tuple[str, Visit] | None:
-        """The cookie and the visit; None where too many begin at once."""
-        if not _room(self._beginnings, BEGINNINGS, BEGINNINGS_SECONDS, now):
+        """Create a session and return it with its cookie, or return None if the rate limit is reached."""
+        if not _is_within_limit(self._login_times, BEGINNINGS, BEGINNINGS_SECONDS, now):
             return None
-        self._beginnings.append(now)
+        self._login_times.append(now)
         visit = Visit(
             state=str(uuid.uuid4()),
             verifier=secrets.token_urlsafe(48),
@@ -72,7 +72,7 @@ class Visits:
         return visit
 
     def enter(self, cookie: str, account: EsiaAccount) -> str:
-        """The visit goes on under a new name, with the person known."""
+        """Attach the authenticated account to the session, and return a new cookie for it."""
         visit = self._visits.pop(cookie)
         visit.account, visit.mark, visit.state, visit.verifier = account, secrets.token_urlsafe(24), "", ""
         return self._put(visit)
@@ -81,8 +81,8 @@ class Visits:
         self._visits.pop(cookie or "", None)
 
     def may_try(self, account: str, now: float) -> bool:
-        """Whether this account has tries left."""
-        return _room(self._refusals.get(account, deque()), REFUSALS, REFUSALS_SECONDS, now)
+        """Return whether the account has verification attempts left."""
+        return _is_within_limit(self._refusals.get(account, deque()), REFUSALS, REFUSALS_SECONDS, now)
 
     def refused(self, account: str, now: float) -> None:
         self._refusals.setdefault(account, deque()).append(now)
@@ -91,16 +91,16 @@ class Visits:
             self._refusals.popitem(last=False)
 
     def _put(self, visit: Visit) -> str:
-        """The oldest gives way: who only set out for ЕСИА begins again by one click."""
+        """Store a session under a new cookie. If the store is full, evict anonymous sessions first."""
         cookie = secrets.token_urlsafe(32)
         self._visits[cookie] = visit
         while len(self._visits) > MOST:
-            strangers = (name for name, one in self._visits.items() if one.account is None)
-            del self._visits[next(strangers, next(iter(self._visits)))]
+            anonymous = (name for name, session in self._visits.items() if session.account is None)
+            del self._visits[next(anonymous, next(iter(self._visits)))]
         return cookie
 
 
-def _room(times: deque[float], most: int, seconds: float, now: float) -> bool:
+def _is_within_limit(times: deque[float], limit: int, seconds: float, now: float) -> bool:
     while times and now - times[0] >= seconds:
         times.popleft()
-    return len(times) < most
+    return len(times) < limit

@@ -1,7 +1,7 @@
-"""`/link`: the citizen's own page. Its session is of its own and opens nothing of the console.
+"""The citizen's pages under `/link`. Their session is separate and grants no access to the console.
 
-Nothing personal stands in an address: a policy is named by its place on the page.
-Forms carry a mark against forgery.
+URLs contain no personal data, because a policy is identified by its index on the page. Forms include a CSRF
+token.
 """
 
 from __future__ import annotations
@@ -36,54 +36,54 @@ _STATUS: Final = {
     "MM-LINK-SESSION": 400,
     "MM-LINK-FORM": 400,
 }
-"""Every other refusal of a citizen's wish is a 403."""
+"""HTTP statuses by error code. Any other rejection is a 403."""
 
 
 @get("/link", include_in_schema=False)
 async def home(request: Asked, ports: Ports) -> Response[Any]:
-    """The policies of whoever is logged in; else what this is and the way to ЕСИА."""
+    """Show the citizen's policies, or the introduction and login link to an anonymous user."""
     linking = _open(ports)
     visit = linking.visit(_cookie(request, linking))
     if visit is None:
-        wish = request.query_params.get("return", "")
-        back = linking.allowed_return(wish)
+        requested = request.query_params.get("return", "")
+        back = linking.allowed_return(requested)
         login = "/link/login?" + "&".join(
             [f"lang={_lang(request, None)}"] + ([f"return={quote(back, safe='')}"] if back else [])
         )
         return _page(request, ports, None, "start.html", back=back, login=login)
     done = request.query_params.get("done", "")
-    shown = choices_of(await linking.choices(visit), _lang(request, visit))
-    return _page(request, ports, visit, "home.html", choices=shown, done=done)
+    views = choices_of(await linking.choices(visit), _lang(request, visit))
+    return _page(request, ports, visit, "home.html", choices=views, done=done)
 
 
 @get("/link/login", include_in_schema=False)
 async def login(request: Asked, ports: Ports) -> Response[Any]:
-    """To ЕСИА, with a cookie that only this browser has."""
+    """Set the session cookie and redirect to ЕСИА."""
     linking = _open(ports)
     back = linking.allowed_return(request.query_params.get("return", ""))
     cookie, address = await linking.begin(back, _lang(request, None))
-    return Redirect(address, status_code=303, cookies=[_kept(linking, cookie)])
+    return Redirect(address, status_code=303, cookies=[_session_cookie(linking, cookie)])
 
 
 @get("/link/esia", include_in_schema=False)
 async def esia(request: Asked, ports: Ports) -> Response[Any]:
-    """Back from ЕСИА. The answer leads on at once, so that the code does not stay in the address."""
+    """Handle the ЕСИА callback and redirect, so that the authorization code does not remain in the URL."""
     linking = _open(ports)
     query = {
         name: request.query_params.get(name, "") for name in ("code", "state", "error", "error_description")
     }
     cookie = await linking.finish(_cookie(request, linking), query)
-    return Redirect("/link", status_code=303, cookies=[_kept(linking, cookie)])
+    return Redirect("/link", status_code=303, cookies=[_session_cookie(linking, cookie)])
 
 
 @get("/link/consent", include_in_schema=False)
 async def consent(request: Asked, ports: Ports, at: FromQuery[int]) -> Response[Any]:
-    """The document that is agreed to."""
+    """Show the consent document."""
     linking, visit = _visit(request, ports)
     lang = _lang(request, visit)
-    found = [one for one in choices_of(await linking.choices(visit), lang) if one.at == at]
+    found = [item for item in choices_of(await linking.choices(visit), lang) if item.at == at]
     if not found:
-        raise _no_such_form()
+        raise _invalid_form()
     return _page(request, ports, visit, "consent.html", choice=found[0], document=linking.document(lang))
 
 
@@ -111,17 +111,17 @@ async def withdraw(request: Asked, ports: Ports) -> Response[Any]:
 
 @get("/link/policy", include_in_schema=False)
 async def policy(request: Asked, ports: Ports, at: FromQuery[int]) -> Response[Any]:
-    """What flowed, and why something may be missing."""
+    """Show the synchronized records and the reasons why some may be missing."""
     linking, visit = _visit(request, ports)
     lang = _lang(request, visit)
     story = story_of(await linking.story(visit, at, lang), lang, ports.titles)
-    (choice,) = [one for one in choices_of(await linking.choices(visit), lang) if one.at == at]
+    (choice,) = [item for item in choices_of(await linking.choices(visit), lang) if item.at == at]
     return _page(request, ports, visit, "policy.html", choice=choice, story=story)
 
 
 @get("/link/paper", include_in_schema=False)
 async def paper(request: Asked, ports: Ports, at: FromQuery[int]) -> Response[Any]:
-    """The consent as it was given, to be printed."""
+    """Show a printable copy of the accepted consent."""
     linking, visit = _visit(request, ports)
     choice, text = await linking.paper(visit, at)
     lang = _lang(request, visit)
@@ -130,7 +130,7 @@ async def paper(request: Asked, ports: Ports, at: FromQuery[int]) -> Response[An
 
 @get("/link/export", include_in_schema=False)
 async def export(request: Asked, ports: Ports) -> Response[Any]:
-    """A copy of one's own data."""
+    """Download the citizen's data as JSON."""
     linking, visit = _visit(request, ports)
     name = {"content-disposition": 'attachment; filename="medmost.json"'}
     return Response(await linking.export(visit), media_type="application/json", headers=name)
@@ -141,9 +141,9 @@ async def leave(request: Asked, ports: Ports) -> Response[Any]:
     linking, visit = _visit(request, ports)
     await _form(request, visit)
     esia_too = linking.leave(_cookie(request, linking))
-    answer = _page(request, ports, None, "left.html", esia_too=esia_too, back=visit.back)
-    answer.delete_cookie(_name(linking), path="/")
-    return answer
+    response = _page(request, ports, None, "left.html", esia_too=esia_too, back=visit.back)
+    response.delete_cookie(_cookie_name(linking), path="/")
+    return response
 
 
 HANDLERS: Final[list[ControllerRouterHandler]] = [
@@ -152,10 +152,10 @@ HANDLERS: Final[list[ControllerRouterHandler]] = [
 
 
 def router(ports: ConsolePorts) -> Router:
-    """Everything under /link; what goes wrong here is told as a page of its own."""
+    """Return the router for `/link`, which renders errors as citizen pages."""
 
     def told(request: Asked, error: MedmostError) -> Response[Any]:
-        return _told(request, ports, error)
+        return _error_page(request, ports, error)
 
     return Router(
         "/",
@@ -165,8 +165,8 @@ def router(ports: ConsolePorts) -> Router:
     )
 
 
-def _told(request: Asked, ports: ConsolePorts, error: MedmostError) -> Response[Any]:
-    """A refusal or an outage as a page with the way on; never with what was wrong about a person."""
+def _error_page(request: Asked, ports: ConsolePorts, error: MedmostError) -> Response[Any]:
+    """Render a rejection or an outage as a page, without revealing which personal detail did not match."""
     linking = ports.linking
     visit = linking.visit(_cookie(request, linking)) if linking is not None else None
     lang = _lang(request, visit)
@@ -177,7 +177,7 @@ def _told(request: Asked, ports: ConsolePorts, error: MedmostError) -> Response[
     return _page(request, ports, visit, "message.html", status_code=status, detail=detail, code=code)
 
 
-# ---------------------------------------------------------------- what the routes share
+# Helpers
 def _page(
     request: Asked,
     ports: ConsolePorts,
@@ -188,13 +188,13 @@ def _page(
     **values: Any,
 ) -> Response[str]:
     lang = _lang(request, visit)
-    given = {
+    defaults = {
         "visit": visit,
         "support": ports.support,
         "c": TEXTS[lang],
         "back": visit.back if visit else None,
     }
-    return page(f"citizen/{template}", lang, status_code=status_code, **(given | values))
+    return page(f"citizen/{template}", lang, status_code=status_code, **(defaults | values))
 
 
 def _open(ports: ConsolePorts) -> Linking:
@@ -214,43 +214,43 @@ def _visit(request: Asked, ports: ConsolePorts) -> tuple[Linking, Visit]:
 
 
 async def _form(request: Asked, visit: Visit) -> dict[str, str]:
-    """The fields of a form that this visit's own page has sent."""
+    """Return the form fields after verifying the CSRF token."""
     form = {name: value for name, value in (await request.form()).items() if isinstance(value, str)}
     if not hmac.compare_digest(form.get("mark", "").encode(), visit.mark.encode()):
-        raise _no_such_form()
+        raise _invalid_form()
     return form
 
 
 def _at(form: dict[str, str]) -> int:
     text = form.get("at", "")
     if not (text.isascii() and text.isdigit() and len(text) < 4):
-        raise _no_such_form()
+        raise _invalid_form()
     return int(text)
 
 
-def _no_such_form() -> Refused:
+def _invalid_form() -> Refused:
     return refused("MM-LINK-FORM", "откройте страницу заново и повторите", "open the page again and repeat")
 
 
 def _lang(request: Asked, visit: Visit | None) -> Lang:
-    wish = request.query_params.get("lang")
-    if visit is not None and wish in ("ru", "en"):
-        visit.lang = wish
-    return "en" if (wish or (visit.lang if visit is not None else "ru")) == "en" else "ru"
+    requested = request.query_params.get("lang")
+    if visit is not None and requested in ("ru", "en"):
+        visit.lang = requested
+    return "en" if (requested or (visit.lang if visit is not None else "ru")) == "en" else "ru"
 
 
-def _name(linking: Linking) -> str:
+def _cookie_name(linking: Linking) -> str:
     return _SECURE if linking.secure else _PLAIN
 
 
 def _cookie(request: Asked, linking: Linking) -> str | None:
-    return request.cookies.get(_name(linking))
+    return request.cookies.get(_cookie_name(linking))
 
 
-def _kept(linking: Linking, value: str) -> Cookie:
-    """`__Host-` where the console is reached over https; browsers refuse that name over plain http."""
+def _session_cookie(linking: Linking, value: str) -> Cookie:
+    """Build the session cookie. It has the `__Host-` prefix only over HTTPS, as browsers require."""
     return Cookie(
-        _name(linking),
+        _cookie_name(linking),
         path="/",
         value=value,
         max_age=int(WHOLE),

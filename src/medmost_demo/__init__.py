@@ -1,1 +1,1 @@
-"""Shows medmost at work between two systems of the stand (`make demo`). No production server has it."""
+"""A demonstration of medmost with two simulated systems (`make demo`). It is not deployed to production."""

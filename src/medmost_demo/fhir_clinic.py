@@ -1,8 +1,8 @@
-"""The clinic's side of the stand's world, put into a FHIR R4 server that other people wrote.
+"""Loading of the simulator's clinic data into a third-party FHIR R4 server.
 
-The stand writes its world in EMIAS' own form. The shipped kinds read it and the kinds of FHIR write it, so
-the server gets the same people with the same differences. Records of real FHIR servers refer to each other by
-the server's own ids, not by policy numbers: the references are put in here.
+The simulator generates records in the EMIAS format. They are read with the built-in mappings and written with
+the FHIR mappings, so the server gets the same patients with the same discrepancies. Real FHIR resources refer
+to each other by server ID instead of policy number, so this module adds those references.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ FHIR_KINDS = Path(systems.__file__).parent / "fhir-r4" / "kinds"
 SNILS = "https://fhir.ru/ig/core/systems/snils"
 CLINICS = "https://fhir.ru/ig/core/CodeSystem/core-cs-nsi-register-of-medical-organizations"
 ORDER = ("organization", "schedule", "policy", "slot", "visit", "result", "vaccination")
-"""Whom a record refers to comes first: servers refuse a reference to nobody."""
+"""The load order. Referenced kinds come first because servers reject dangling references."""
 PLACES = {
     "patient": "Patient",
     "subject": "Patient",
@@ -37,23 +37,23 @@ PLACES = {
     "location": "Location",
     "schedule": "Schedule",
 }
-"""Members of a resource that refer to one type only; the others name the type themselves."""
+"""Members that always refer to one resource type. Other references specify their type."""
 SERVICES = Path(__file__).parents[2] / "tools" / "services.py"
 AT_ONCE = 100
 Known = dict[tuple[str, str], str]
-"""Type and identifier of what the server holds already -> its reference."""
+"""A map from the type and identifier of each loaded resource to its reference."""
 
 
 async def clinic_records(people: int, seed: int) -> dict[str, list[tuple[str, Doc]]]:
-    """Asks the stand for the records of its EMIAS. Returns id and document of each, by collection."""
+    """Generate the simulator's EMIAS records. Return their IDs and documents by collection."""
     command = [sys.executable, "-m", "medmost_stand.world", "--people", str(people), "--seed", str(seed)]
     world = await asyncio.create_subprocess_exec(*command, stdout=PIPE, stderr=PIPE)
-    lines, complaint = await world.communicate()
+    lines, stderr = await world.communicate()
     if world.returncode:
         raise Fatal(
             "MM-DEMO-STAND",
             "Стенд не создал мир",
-            f"the stand made no world: {complaint.decode(errors='replace')}",
+            f"the stand made no world: {stderr.decode(errors='replace')}",
         )
     rows = [orjson.loads(line) for line in lines.splitlines()]
     records: dict[str, list[tuple[str, Doc]]] = {}
@@ -65,9 +65,9 @@ async def clinic_records(people: int, seed: int) -> dict[str, list[tuple[str, Do
 
 
 def resources(records: Mapping[str, list[tuple[str, Doc]]]) -> Iterator[Doc]:
-    """Writes the records as FHIR resources under the ids of the stand, those that others refer to first.
+    """Convert the records to FHIR resources with the simulator's IDs, referenced resources first.
 
-    What a kind cannot read is absent in the resource, so a record that was invalid at the clinic is so here.
+    Invalid values are omitted, so a record that was invalid in the simulator is also invalid on the server.
     """
     shipped, fhir = load_mappings(), load_mappings(FHIR_KINDS)
     known: Known = {}
@@ -78,7 +78,7 @@ def resources(records: Mapping[str, list[tuple[str, Doc]]]) -> Iterator[Doc]:
                 yield from _practitioner(ref, fields, known)
             resource = {**fhir[kind].write(Side.EMIAS, fields, None), "id": ref}
             _complete(resource)
-            yield _referring(resource, known)
+            yield _with_references(resource, known)
             if kind == "organization":
                 yield from _location(ref, fields, known)
                 known["Organization", str(fields["oid"])] = f"Organization/{ref}"
@@ -89,7 +89,7 @@ def resources(records: Mapping[str, list[tuple[str, Doc]]]) -> Iterator[Doc]:
 
 
 def _practitioner(ref: str, fields: Fields, known: Known) -> Iterator[Doc]:
-    """The doctor of a schedule, once however many schedules there are."""
+    """Yield the Practitioner for a schedule, unless it was already yielded for another schedule."""
     snils = str(fields["doctor_snils"])
     if ("Practitioner", snils) in known:
         return
@@ -104,7 +104,7 @@ def _practitioner(ref: str, fields: Fields, known: Known) -> Iterator[Doc]:
 
 
 def _location(ref: str, fields: Fields, known: Known) -> Iterator[Doc]:
-    """The place where an organization receives people; its rooms stand in the references to it."""
+    """Yield the Location of an organization. Room numbers are stored in the references to it."""
     known["Location", str(fields["oid"])] = f"Location/{ref}"
     yield {
         "resourceType": "Location",
@@ -116,7 +116,7 @@ def _location(ref: str, fields: Fields, known: Known) -> Iterator[Doc]:
 
 
 def _complete(resource: Doc) -> None:
-    """Adds what FHIR demands and medmost never writes, because the clinic alone makes such records."""
+    """Add the elements that FHIR requires but medmost never writes, because only clinics create them."""
     if resource["resourceType"] == "Immunization":
         resource["status"] = "completed"
         for protocol in resource.get("protocolApplied", ()):
@@ -124,16 +124,16 @@ def _complete(resource: Doc) -> None:
                 protocol["doseNumberString"] = protocol.pop("doseNumberPositiveInt")
     for number, observation in enumerate(resource.get("contained", ()), 1):
         observation |= {"resourceType": "Observation", "id": str(number), "status": "final"}
-        # words are a value without a unit
+        # A text result is a string value without a unit.
         if isinstance(observation.get("valueQuantity", {}).get("value"), str):
             observation["valueString"] = observation.pop("valueQuantity")["value"]
         resource.setdefault("result", []).append({"reference": f"#{number}"})
 
 
-def _referring(value: Any, known: Known, member: str = "") -> Any:
-    """A copy in which each identifier of a known record has become the reference to it."""
+def _with_references(value: Any, known: Known, member: str = "") -> Any:
+    """Return a copy in which each identifier of a known resource is replaced with a reference."""
     if isinstance(value, list):
-        return [_referring(item, known, member) for item in value]
+        return [_with_references(item, known, member) for item in value]
     if not isinstance(value, dict):
         return value
     identifier = value.get("identifier")
@@ -141,17 +141,18 @@ def _referring(value: Any, known: Known, member: str = "") -> Any:
     if isinstance(identifier, dict) and isinstance(resource, str):
         reference = known.get((resource, str(identifier.get("value"))))
         if reference is not None:
-            kept = {name: item for name, item in value.items() if name not in ("identifier", "type", "name")}
-            return {**kept, "reference": reference}
-    return {name: _referring(item, known, name) for name, item in value.items()}
+            remaining = {
+                name: item for name, item in value.items() if name not in ("identifier", "type", "name")
+            }
+            return {**remaining, "reference": reference}
+    return {name: _with_references(item, known, name) for name, item in value.items()}
 
 
 @asynccontextmanager
 async def fhir_server(folder: Path, url: str | None, name: str = "hapi") -> AsyncIterator[str]:
-    """Gives the address of a FHIR server: the one at `url`, else the named one,
-    which runs as long as the block.
+    """Yield the URL of a FHIR server: `url` if it is set, or else a server that runs during the block.
 
-    Raises Fatal MM-DEMO-STAND where it cannot start: it is fetched and built by the tools of the source tree.
+    The tools in the source tree download and build the server. Raises Fatal MM-DEMO-STAND if it cannot start.
     """
     if url is not None:
         yield url.rstrip("/")
@@ -159,9 +160,9 @@ async def fhir_server(folder: Path, url: str | None, name: str = "hapi") -> Asyn
     command = [sys.executable, str(SERVICES), "--folder", str(folder / "services")]
     try:
         started = await asyncio.create_subprocess_exec(*command, "start", name, stdout=PIPE, stderr=PIPE)
-        line, complaint = await started.communicate()
+        line, stderr = await started.communicate()
         if started.returncode:
-            reason = complaint.decode(errors="replace").strip()
+            reason = stderr.decode(errors="replace").strip()
             raise Fatal(
                 "MM-DEMO-STAND",
                 f"Сервер FHIR не запустился: {reason}",
@@ -173,38 +174,35 @@ async def fhir_server(folder: Path, url: str | None, name: str = "hapi") -> Asyn
 
 
 async def fill(url: str, people: int, seed: int) -> Counter[str]:
-    """Puts the clinic's side of the world into the FHIR server at `url`.
-
-    Returns how many resources of each type.
-    """
-    made = list(resources(await clinic_records(people, seed)))
+    """Load the clinic data into the FHIR server at `url`. Return the number of resources of each type."""
+    converted = list(resources(await clinic_records(people, seed)))
     async with aiohttp.ClientSession(headers={"Accept": "application/fhir+json"}) as session:
-        for start in range(0, len(made), AT_ONCE):
-            await put_all(session, url, made[start : start + AT_ONCE])
-    return Counter(str(resource["resourceType"]) for resource in made)
+        for start in range(0, len(converted), AT_ONCE):
+            await put_all(session, url, converted[start : start + AT_ONCE])
+    return Counter(str(resource["resourceType"]) for resource in converted)
 
 
 async def put_all(session: aiohttp.ClientSession, url: str, resources: list[Doc]) -> None:
-    """Sends some resources in one transaction.
-
-    Raises Fatal with the server's reason when it refuses any of them.
-    """
+    """Upload resources in one transaction. Raises Fatal with the server's reason if any is rejected."""
     entries = [
-        {"resource": one, "request": {"method": "PUT", "url": f"{one['resourceType']}/{one['id']}"}}
-        for one in resources
+        {
+            "resource": resource,
+            "request": {"method": "PUT", "url": f"{resource['resourceType']}/{resource['id']}"},
+        }
+        for resource in resources
     ]
     body = orjson.dumps({"resourceType": "Bundle", "type": "transaction", "entry": entries})
-    async with session.post(url, data=body, headers={"Content-Type": "application/fhir+json"}) as answer:
-        outcome = orjson.loads(await answer.read())
-    refused = [
+    async with session.post(url, data=body, headers={"Content-Type": "application/fhir+json"}) as response:
+        outcome = orjson.loads(await response.read())
+    rejected = [
         entry["response"]
         for entry in outcome.get("entry", ())
         if not str(entry.get("response", {}).get("status", "")).startswith("2")
     ]
-    if answer.status != 200 or refused or len(outcome.get("entry", ())) != len(resources):
-        reason = orjson.dumps(refused[:1] or outcome).decode()[:500]
+    if response.status != 200 or rejected or len(outcome.get("entry", ())) != len(resources):
+        reason = orjson.dumps(rejected[:1] or outcome).decode()[:500]
         raise Fatal(
             "MM-DEMO-STAND",
-            f"Сервер FHIR не принял записи ({answer.status}): {reason}",
-            f"the FHIR server refused the records ({answer.status}): {reason}",
+            f"Сервер FHIR не принял записи ({response.status}): {reason}",
+            f"the FHIR server refused the records ({response.status}): {reason}",
         )

@@ -334,3 +334,16 @@ async def test_protocol_v1_booking_response_includes_the_visit_time(tmp_path: Pa
         booked = await hub.book(slot, namespace=V1)
         assert booked.one("VisitTime") == f"{at(None, 24)[:19]}.000"
         assert (await hub.book(other)).all("VisitTime") == []
+
+
+async def test_nothing_is_booked_or_canceled_once_the_policy_is_quarantined(tmp_path: Path) -> None:
+    async with booking_town(tmp_path) as (here, hub):
+        await hub.knows(ANNA)
+        first, second, *_ = await hub.free_times()
+        booked = await hub.book(first)
+        (ref,) = (ref for ref in here.emias.refs("policy") if ANNA in str(here.emias.doc("policy", ref)))
+        here.emias.edit("policy", ref, firstName="Зоя", birthDate="1944-01-01", snils="20000000119")
+        await here.settles()
+        assert (await hub.book(second)).code != "SUCCESS"
+        assert (await hub.cancel(booked.booking)).code != "SUCCESS"
+        assert await statuses(here) == ["BOOKED"]

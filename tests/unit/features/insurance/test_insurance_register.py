@@ -185,3 +185,10 @@ async def test_failed_request_raises_a_specific_error(
         await register.ask(NUMBER, "q-1")
     assert raised.value.code == code
     assert NUMBER not in str(raised.value)
+
+
+@pytest.mark.parametrize("death", ["", "<m:deathDate>2026-11-01</m:deathDate>"])
+async def test_a_date_of_death_is_recognized(death: str) -> None:
+    items = f"<m:person><m:personItems><m:surname>Ольхова</m:surname>{death}</m:personItems></m:person>"
+    register, _ = make_client(response(person_data("").replace("<m:policy>", f"{items}<m:policy>")))
+    assert await register.ask(NUMBER, "q-1") == RegisteredPerson(deceased=bool(death))

@@ -477,3 +477,11 @@ def _records(here: Town, side: Side, kind: str) -> list[str]:
 def test_findings(status: str, said: RegisteredPerson, finding: str, other: str) -> None:
     result = compare_policy({"policy_number": ANNA, "status": status, "clinic_oid": CLINIC}, said)
     assert (result.finding, result.other) == (RegisterFinding(finding), other)
+
+
+async def test_a_death_in_the_register_suspends_the_link(tmp_path: Path) -> None:
+    async with clinic(tmp_path, ANNA) as here:
+        here.register.knows[ANNA] = RegisteredPerson(deceased=True)
+        await here.run_checks()
+        (link,) = await here.town.database.read(lambda tx: links.list_all(tx, here.town.context.cipher))
+        assert link.suspension == "deceased"

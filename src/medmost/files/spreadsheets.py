@@ -52,7 +52,7 @@ _DATE: Final = re.compile(
     re.IGNORECASE,
 )
 _EXPONENT: Final = re.compile(r"\d(?:[.,]\d+)?[EЕ]\+\d+", re.IGNORECASE)
-_DIGIT_GROUPS: Final = re.compile(r"[1-9]\d{0,2}(?:\s\d{3})+(?:[.,]0+)?")
+_DIGIT_GROUPS: Final = re.compile(r"[1-9]\d{0,2}(?:[\s,]\d{3})+(?:[.,]0+)?")
 
 
 class TableError(Exception):

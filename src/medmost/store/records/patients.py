@@ -144,6 +144,17 @@ def was_reassigned(tx: Transaction, previous: int, current: int) -> bool:
     return tx.execute(query, (current, previous)).fetchone() is not None
 
 
+def reassignments(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[bytes, int, int]]:
+    """Return those numbers that have passed to another patient, with the previous and the current policy."""
+    if tx.execute("SELECT 1 FROM person_policy WHERE state = 'reused' LIMIT 1").fetchone() is None:
+        return []
+    query = (
+        "SELECT pair.patient_index, person_policy.other, pair.id FROM pair JOIN person_policy "
+        "ON person_policy.pair = pair.id AND person_policy.state = 'reused' WHERE pair.patient_index IN (?…)"
+    )
+    return [(row[0], row[1], row[2]) for row in ask_of(tx, query, (), sorted(set(numbers)))]
+
+
 def has_successor(tx: Transaction, pair: int) -> bool:
     """Return whether a number of this policy has passed to another patient."""
     query = "SELECT 1 FROM person_policy WHERE other = ? AND state = 'reused'"

@@ -138,6 +138,7 @@ person_policy = Table(
     Column("state", String, nullable=False),  # store.records.patients.Relation
     PrimaryKeyConstraint("pair", "other"),
     Index("person_policy_other", "other"),
+    Index("person_policy_reused", "pair", **where("state = 'reused'")),
 )
 
 delivery = Table(

@@ -77,6 +77,35 @@ def separate_patients(work: UnitOfWork, candidates: Iterable[Reuse]) -> None:
                 work.emit_event("link", "", POLICY, NUMBER_REUSED)
 
 
+def hold_late_arrivals(source: UnitOfWork, records: list[PairRow]) -> None:
+    """Hold new records that were last modified before their number passed to its current holder."""
+    found = patients.reassignments(source.tx, {row.patient_index for row in records if row.patient_index})
+    if not found:
+        return
+    work = UnitOfWork(source.tx, source.context, "link.review", source.correlation)
+    for number, *policies in found:
+        work.load(policies)
+        # Neither policy can have been modified for the last time before the number changed hands.
+        stamps = [
+            stamp for id_ in policies if id_ in work.rows and (stamp := work.rows[id_].pair.emias.stamp)
+        ]
+        late = [
+            row.pair.id
+            for row in records
+            if row.patient_index == number
+            and stamps
+            and not row.pair.hold
+            and not row.pair.closed
+            and any((stamp := row.pair.side(side).stamp) and stamp <= min(stamps) for side in BOTH)
+        ]
+        work.load(late)
+        for id_ in late:
+            work.rows[id_].pair.hold = Hold.IDENTITY
+            replan(work, work.rows[id_])
+            work.note("incident", NUMBER_REUSED)
+    work.commit()
+
+
 def _has_same_holder(work: WorkingSet, previous: PairRow, current: PairRow) -> bool:
     if current.pair.id in patients.of_same_patient(work.tx, previous.pair.id):
         return True

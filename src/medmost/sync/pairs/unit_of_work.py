@@ -223,6 +223,11 @@ class UnitOfWork(WorkingSet):
         if self.context.books:
             index_offers(tx, changed)
         index_clinics(tx, self._listed_pairs(changed))
+        new_records = [
+            row
+            for row in changed
+            if row.stored is None and self.context.mappings[row.pair.kind].kind.personal
+        ]
         pairs.save(
             tx,
             cipher,
@@ -235,6 +240,10 @@ class UnitOfWork(WorkingSet):
         )
         self.context.behind.keep(changed)
         self._review_links(changed)
+        if new_records:
+            from medmost.sync.pairs.reused_numbers import hold_late_arrivals  # it imports this module
+
+            hold_late_arrivals(self, new_records)
 
     def _review_links(self, changed: Iterable[PairRow]) -> None:
         """Review the links of policies that changed their identity (rule: link-follows-person)."""

@@ -166,6 +166,17 @@ async def test_a_link_follows_its_corrected_number_and_leaves_the_old_one(
     assert await clinic.shown(await clinic.choice(ZOYA, FIRST, "2")) == ["Zoya's"]
 
 
+async def test_the_previous_holders_result_is_held_even_if_it_is_read_late(clinic: Clinic) -> None:
+    ref = await clinic.register(FIRST, ANNA)
+    entered = datetime.now(MOSCOW)
+    await clinic.edit(ref, policy_number=SECOND)
+    await clinic.register(FIRST, ZOYA)
+    await clinic.link(FIRST, "2")
+    clinic.here.emias.put("result", result(FIRST, "Anna's"), at=entered)
+    assert await clinic.sends(FIRST, "Zoya's")
+    assert not clinic.has_sent("Anna's")
+
+
 async def test_the_new_holders_policy_waits_until_the_old_records_are_moved(
     clinic: Clinic, card: str
 ) -> None:

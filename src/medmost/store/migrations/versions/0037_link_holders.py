@@ -11,6 +11,7 @@ COLUMNS = """
 ALTER TABLE link ADD COLUMN policy_pair INTEGER;
 ALTER TABLE link ADD COLUMN suspension VARCHAR DEFAULT '' NOT NULL;
 ALTER TABLE link ADD COLUMN age_limited INTEGER DEFAULT '0' NOT NULL;
+CREATE INDEX person_policy_reused ON person_policy (pair) WHERE state = 'reused';
 CREATE INDEX link_policy_pair ON link (policy_pair);
 CREATE INDEX link_suspension ON link (suspension) WHERE suspension != ''
 """

@@ -64,7 +64,7 @@ def main() -> None:
     parser.add_argument("--once", action="store_true", help="bring one world level, audit it, exit")
     parser.add_argument("--channels", action="store_true", help="enable РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3")
     parser.add_argument(
-        "--people", type=int, help=f"default: 200, or {channels.DEFAULT_PEOPLE} with --channels"
+        "--people", type=int, default=200, help=f"default: 200, or {channels.DEFAULT_PEOPLE} with --channels"
     )
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument(
@@ -83,13 +83,13 @@ def main() -> None:
         metavar="DIR",
         help="synchronize the FHIR bundles and NDJSON files in DIR; implies --once and --emias fhir-r4",
     )
+    if parser.parse_args().channels:
+        parser.set_defaults(people=channels.DEFAULT_PEOPLE)
     options = parser.parse_args()
     if options.fhir_data is not None:
         options.emias, options.people = "fhir-r4", 10  # the smallest world of the simulator
     if options.channels and options.emias is not None:
         parser.error("--channels needs the simulated EMIAS, so it cannot be used with a FHIR server")
-    if options.people is None:
-        options.people = channels.DEFAULT_PEOPLE if options.channels else 200
     configure(json=False)
     try:
         code = asyncio.run(demo(options))

@@ -1,2 +1,2 @@
 {# The acknowledgment of a registration result. #}
-<c:sendRegisterDocumentResultResponse xmlns:c="{{ namespace|default("http://egisz.rosminzdrav.ru/iehr/emdr/callback/", true) }}"><c:status>success</c:status></c:sendRegisterDocumentResultResponse>
+<c:sendRegisterDocumentResultResponse xmlns:c="http://egisz.rosminzdrav.ru/iehr/emdr/callback/"><c:status>success</c:status></c:sendRegisterDocumentResultResponse>

@@ -140,7 +140,7 @@ class RegistryCalls:
             partial(take_result, context=self._context, about=ids, answer=response)
         ):
             self._wake_up()
-        return self._templates.fill("remd-heard", namespace=message.namespace)
+        return self._templates.fill("remd-heard")
 
 
 def take_result(tx: Transaction, context: Context, about: tuple[str, str], answer: Answer) -> bool:

@@ -119,7 +119,7 @@ def test_rabbitmq_accepts_only_the_correct_password(running: tuple[Path, dict[st
 def start_ok(port: int, user: str, password: str) -> tuple[int, int]:
     """Send Connection.Start-Ok with these credentials and return the response's class and method IDs.
 
-    See AMQP 0-9-1, §4.2.
+    See AMQP 0-9-1, section 4.2.
     """
     capability = b"\x1cauthentication_failure_closet\x01"
     table = b"\x0ccapabilitiesF" + len(capability).to_bytes(4, "big") + capability

@@ -17,6 +17,7 @@ def next_work(work: UnitOfWork) -> UnitOfWork:
 
 def left_behind(work: UnitOfWork) -> PairRow:
     row = level(work)
+    work.commit()  # a new policy is loaded again to review its links, which takes it from the cache
     row.pair.emias.now = example("policy", phone="+79990000001")
     replan(work, row)
     work.commit()

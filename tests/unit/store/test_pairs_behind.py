@@ -18,6 +18,8 @@ def next_work(work: UnitOfWork) -> UnitOfWork:
 def left_behind(work: UnitOfWork) -> PairRow:
     row = level(work)
     work.commit()  # a new policy is loaded again to review its links, which takes it from the cache
+    work = next_work(work)
+    row = loaded(work, row)
     row.pair.emias.now = example("policy", phone="+79990000001")
     replan(work, row)
     work.commit()

@@ -14,7 +14,7 @@ from random import Random
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.records import observations, policies
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.patient_key_file import PeopleFile
+from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.record import BOTH, Fields, Observation, Side
 from medmost.mapping import load_mappings
 from medmost.store.backends.sqlite import SqliteDatabase
@@ -38,7 +38,7 @@ async def _measure(size: Size, wanted: Wanted) -> list[Row]:
     with tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder:
         context = Context(load_mappings(), Cipher(os.urandom(32)))
         # Every file-based database has a patient key file.
-        context.cipher.people = PeopleFile.create(Path(folder) / "people")
+        context.cipher.people = PatientKeyFile.create(Path(folder) / "people")
         rows = [await _measure_new(context, Path(folder), size)] if wanted("absorb.fresh") else []
         if wanted("absorb.changed") or wanted("absorb.unchanged"):
             rows += await _measure_existing(context, Path(folder), size)

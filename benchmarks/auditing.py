@@ -23,8 +23,8 @@ from benchmarks.measure import Row, Size, Wanted
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.record import Side
 from medmost.features.runs.audit.digest import Digester
-from medmost.features.runs.audit.known_state import KnownPair, named
-from medmost.features.runs.audit.scratch_db import NotesDb
+from medmost.features.runs.audit.known_state import KnownPair, refine_finding_type
+from medmost.features.runs.audit.scratch_db import ScratchDb
 from medmost.features.runs.audit.sql_compare import Comparison, Judged
 
 FIELDS = 15
@@ -74,13 +74,13 @@ def auditing(size: Size, wanted: Wanted) -> Iterator[Row]:
 
 def measure(pairs: int, seed: int, memory: int) -> Result:
     differences = choose_differences(pairs, Random(seed))
-    with NotesDb(memory) as database:
+    with ScratchDb(memory) as database:
         comparison = Comparison(database, Digester(KIND))
         fill(database, comparison, pairs, seed, differences)
         comparison.end_adding()
         started, cpu_started = time.perf_counter(), time.process_time()
         comparison.judge()
-        found = {classify(finding, differences) for batch in comparison.unsettled() for finding in batch}
+        found = {classify(finding, differences) for batch in comparison.mismatches() for finding in batch}
         seconds, cpu_seconds = time.perf_counter() - started, time.process_time() - cpu_started
         peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
         started = time.perf_counter()
@@ -125,7 +125,11 @@ def choose_differences(pairs: int, rng: Random) -> dict[int, tuple[str, str]]:
 
 
 def fill(
-    database: NotesDb, comparison: Comparison, pairs: int, seed: int, differences: dict[int, tuple[str, str]]
+    database: ScratchDb,
+    comparison: Comparison,
+    pairs: int,
+    seed: int,
+    differences: dict[int, tuple[str, str]],
 ) -> None:
     """Insert the rows that reading both sets would produce, with the digests of their values."""
     database.run("CREATE TEMP TABLE planted (i BIGINT, what VARCHAR, field VARCHAR)")
@@ -164,7 +168,7 @@ def classify(finding: Judged, differences: dict[int, tuple[str, str]]) -> tuple[
     stored_pair = KnownPair(
         number, "level", {}, {Side.GOSUSLUGI: stored_version, Side.EMIAS: 7}, frozenset(), False
     )
-    category = named(finding.what, finding.versions, stored_pair)
+    category = refine_finding_type(finding.what, finding.versions, stored_pair)
     return category, number, ",".join(finding.fields)
 
 

@@ -17,23 +17,23 @@ from random import Random
 from typing import Any
 
 from benchmarks.measure import Row, Size, Wanted
-from medmost.auth.throttle import Guesses
+from medmost.auth.throttle import AttemptThrottle
 from medmost.config.system_files import with_channels
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Fields, Observation, Side
 from medmost.features.booking.book import Bookings
 from medmost.features.booking.codes import load_codes
 from medmost.features.booking.directory import Directory, load_posts
-from medmost.features.booking.endpoint import FerDoor
-from medmost.features.booking.protocol import Dialect
+from medmost.features.booking.endpoint import FerEndpoint
+from medmost.features.booking.protocol import ResponseRenderer
 from medmost.mapping import load_mappings
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.controls import stages
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.context import Context
 from medmost.systems.settings import FerSettings
-from medmost.systems.soap.envelope import IncomingCall, Templates, enveloped
+from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope
 
 E = Side.EMIAS
 SLOTS_PER_SCHEDULE, SCHEDULES_PER_CLINIC, CALLS = 280, 10, 300
@@ -72,11 +72,13 @@ async def _measure(size: Size, wanted: Wanted) -> list[Row]:
     return rows
 
 
-def _create_endpoint(context: Context, database: SqliteDatabase) -> FerDoor:
+def _create_endpoint(context: Context, database: SqliteDatabase) -> FerEndpoint:
     directory = Directory(context, load_posts())
-    bookings = Bookings(context, database, directory, None, Doorbell(), 8.0)  # type: ignore[arg-type]  # no booking is made
-    dialect = Dialect(Templates(), load_codes())
-    return FerDoor(context, database, FerSettings(), directory, bookings, dialect, Guesses(context.clock.now))
+    bookings = Bookings(context, database, directory, None, Wakeup(), 8.0)  # type: ignore[arg-type]  # no booking is made
+    dialect = ResponseRenderer(Templates(), load_codes())
+    return FerEndpoint(
+        context, database, FerSettings(), directory, bookings, dialect, AttemptThrottle(context.clock.now)
+    )
 
 
 async def _fill(context: Context, database: SqliteDatabase, slots: int) -> list[tuple[str, str]]:
@@ -124,7 +126,7 @@ def _observations(context: Context, kind: str, records: Sequence[Fields], start:
 
 
 async def _median_latency(
-    name: str, endpoint: FerDoor, doctors: Sequence[tuple[str, str]], calls: int
+    name: str, endpoint: FerEndpoint, doctors: Sequence[tuple[str, str]], calls: int
 ) -> Row:
     """Return the median latency of a request, after one warm-up request."""
     rng, samples = Random(1), []
@@ -141,8 +143,8 @@ async def _median_latency(
     return Row(name=name, value=round(statistics.median(samples), 5), unit="s")
 
 
-async def _request(endpoint: FerDoor, method: str, fields: str) -> None:
+async def _request(endpoint: FerEndpoint, method: str, fields: str) -> None:
     namespace = "http://www.rt-eu.ru/med/er/v2_0"
     body = f'<{method}Request xmlns="{namespace}"><Session_ID>one</Session_ID>{fields}</{method}Request>'
-    response = await endpoint(IncomingCall({}, enveloped(body), "127.0.0.1", asyncio.Event()))
+    response = await endpoint(IncomingCall({}, build_envelope(body), "127.0.0.1", asyncio.Event()))
     assert b"errorCode" not in response.body, response.body

@@ -22,9 +22,9 @@ from benchmarks.absorbing import changed_at_emias
 from benchmarks.measure import Row, Size, Wanted
 from benchmarks.records import observations, policies
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.patient_key_file import PeopleFile
+from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.record import BOTH, Fields, Side
-from medmost.files.access import make_folder
+from medmost.files.access import make_directory
 from medmost.mapping import load_mappings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.controls import stages
@@ -86,8 +86,8 @@ async def _measure(size: Size) -> list[Row]:
 
 def _fill(folder: Path, size: Size, copies: int) -> None:
     async def fill() -> None:
-        make_folder(folder)
-        PeopleFile.create(folder / "people")
+        make_directory(folder)
+        PatientKeyFile.create(folder / "people")
         state = await _State.open(folder)
         await state.fill(policies(size.large // 100, seed=60), copies)
         await state.database.close()
@@ -104,7 +104,7 @@ class _State:
     @classmethod
     async def open(cls, folder: Path) -> _State:
         context = Context(load_mappings(), Cipher(KEY))
-        context.cipher.people = PeopleFile.read(folder / "people")
+        context.cipher.people = PatientKeyFile.read(folder / "people")
         return cls(context, await SqliteDatabase(folder / "state.db").open())
 
     async def fill(self, records: list[Fields], copies: int) -> None:

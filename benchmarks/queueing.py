@@ -24,8 +24,8 @@ import aio_pika
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 
 from benchmarks.measure import QUICK, Row, Size, Wanted, rates
-from medmost.queue.contract import Queue, envelopes
-from medmost.queue.kafka import ENVELOPES, Kafka
+from medmost.queue.contract import Queue, encode_messages
+from medmost.queue.kafka import MAX_MESSAGES_PER_BATCH, Kafka
 from medmost.queue.rabbitmq import PREFETCH, RabbitMQ
 
 TOPIC = "deliver.emias"
@@ -110,7 +110,7 @@ async def _direct_rabbitmq(url: str, prefix: str, count: int) -> dict[str, float
     await queue.consume(messages.put)
     started = time.perf_counter()
     for offset in range(0, count, BATCH_SIZE):
-        bodies = envelopes(range(offset, min(offset + BATCH_SIZE, count)))
+        bodies = encode_messages(range(offset, min(offset + BATCH_SIZE, count)))
         await asyncio.gather(
             *(
                 exchange.publish(aio_pika.Message(body, delivery_mode=2), TOPIC, mandatory=True)
@@ -120,7 +120,7 @@ async def _direct_rabbitmq(url: str, prefix: str, count: int) -> dict[str, float
     published = time.perf_counter()
     for _ in range(
         sum(
-            len(envelopes(range(offset, min(offset + BATCH_SIZE, count))))
+            len(encode_messages(range(offset, min(offset + BATCH_SIZE, count))))
             for offset in range(0, count, BATCH_SIZE)
         )
     ):
@@ -139,12 +139,14 @@ async def _direct_kafka(url: str, prefix: str, count: int) -> dict[str, float]:
     await consumer.getmany(timeout_ms=500)
     started, sent = time.perf_counter(), 0
     for offset in range(0, count, BATCH_SIZE):
-        bodies = envelopes(range(offset, min(offset + BATCH_SIZE, count)))
+        bodies = encode_messages(range(offset, min(offset + BATCH_SIZE, count)))
         sent += len(bodies)
         await asyncio.gather(*[await producer.send(topic, body) for body in bodies])
     published = time.perf_counter()
     while sent > 0:
-        sent -= sum(map(len, (await consumer.getmany(timeout_ms=5000, max_records=ENVELOPES)).values()))
+        sent -= sum(
+            map(len, (await consumer.getmany(timeout_ms=5000, max_records=MAX_MESSAGES_PER_BATCH)).values())
+        )
         await consumer.commit()
     ended = time.perf_counter()
     await producer.stop()

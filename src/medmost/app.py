@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from medmost.config import Config
-from medmost.config.secrets import outside_key
+from medmost.config.secrets import resolve_master_key
 from medmost.config.system_files import systems_of
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.master_key import OutsideKey
-from medmost.crypto.patient_key_file import PeopleFile
+from medmost.crypto.master_key import MasterKey
+from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.record import Side
 from medmost.metrics import Metrics
 from medmost.queue.contract import Queue
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.database import Database
 from medmost.store.history.throughput import Throughput
@@ -37,24 +37,24 @@ from medmost.sync.engine.token_store import TokenStore, up_to_date_refs
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound.smev_replies import rejected_events
 from medmost.sync.pairs.context import Context
-from medmost.systems.connect import Renewal, connect, sockets
+from medmost.systems.connect import SecretsCallback, connect, create_transport
 from medmost.systems.contract import System
 from medmost.systems.gosuslugi.events import StatusEvents, load_event_codes
 from medmost.systems.gosuslugi.smev3 import Smev3
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
-from medmost.systems.signing.signer import signer_of
+from medmost.systems.signing.signer import signer_from_settings
 from medmost.systems.soap.client import SoapClient
 from medmost.systems.soap.envelope import Templates
 
 if TYPE_CHECKING:
-    from medmost.features.documents.drafts import Drafts
+    from medmost.features.documents.drafts import DraftBuilder
     from medmost.features.notifications.notifier import Notifier
 
-TEMPLATES = "templates"
+TEMPLATES_DIR = "templates"
 """The configuration subdirectory whose files override the built-in message templates and code tables."""
 
 
-LONGEST_OVERLAP = 3600.0
+MAX_OVERLAP_SECONDS = 3600.0
 """The maximum overlap in seconds that is derived from the polling interval."""
 
 
@@ -69,19 +69,19 @@ class App:
     engine: Engine
     receivers: dict[Side, Receiver]
     notifier: Notifier
-    bell: Doorbell
+    bell: Wakeup
     metrics: Metrics
     pulse: Throughput
     mapping_hash: str
     subscribe: Subscribe
-    drafts: Drafts
+    drafts: DraftBuilder
     queue: Queue | None = None
     started_at: float = field(default=0.0)
     renewals: list[Callable[[Config], None]] = field(default_factory=list)
     """Callbacks that receive the new configuration when secrets are reloaded."""
     conflict_signatures: dict[int, str] = field(default_factory=dict)
     """The cached grouping key of each open conflict (see `features.conflicts.grouping`)."""
-    changing_keys: asyncio.Lock = field(default_factory=asyncio.Lock)
+    key_rotation_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     agreed: LiveSettings = field(init=False)
     amended: AmendedMappings = field(init=False)
 
@@ -106,13 +106,13 @@ class App:
 def cipher_of(config: Config) -> Cipher:
     """Return a cipher with the configured master key, and with the patient keys if their file exists."""
     cipher = Cipher(config.state.key) if config.state.key else Cipher.behind(key_service(config))
-    cipher.people = PeopleFile.read(config.folder / config.state.people)
+    cipher.people = PatientKeyFile.read(config.folder / config.state.people)
     return cipher
 
 
-def key_service(config: Config) -> OutsideKey:
+def key_service(config: Config) -> MasterKey:
     """Return the master key that `state.key` refers to in a key service."""
-    return outside_key(config.folder, os.environ, config.references["state.key"])
+    return resolve_master_key(config.folder, os.environ, config.references["state.key"])
 
 
 async def connect_exchanges(
@@ -120,7 +120,7 @@ async def connect_exchanges(
     context: Context,
     database: Database,
     leaders: Leaders,
-    renewals: list[Renewal] | None = None,
+    renewals: list[SecretsCallback] | None = None,
     **changes: Any,
 ) -> dict[Side, System]:
     """Create the clients of both systems.
@@ -144,15 +144,15 @@ async def connect_exchanges(
 def soap_client(config: Config, url: str) -> SoapClient:
     """Return a client for a Gosuslugi SOAP service that uses the same proxy as the exchange."""
     settings = config.systems.gosuslugi
-    return SoapClient(Side.GOSUSLUGI, url, sockets(settings), settings.deadline)
+    return SoapClient(Side.GOSUSLUGI, url, create_transport(settings), settings.deadline)
 
 
 def status_events(config: Config, context: Context, database: Database) -> StatusEvents | None:
     """Return the sender of request status events, or None if requests do not use the `smev3` channel."""
-    settings, templates_dir = config.systems.gosuslugi, config.folder / TEMPLATES
+    settings, templates_dir = config.systems.gosuslugi, config.folder / TEMPLATES_DIR
     if settings.channels.get("request") != "smev3":
         return None
-    signer = signer_of(settings)
+    signer = signer_from_settings(settings)
     exchange = Smev3(
         settings.smev3, soap_client(config, settings.smev3.url), signer, Templates(templates_dir)
     )
@@ -197,11 +197,11 @@ def _effective_system_settings(
     """Return the settings of both systems, with collection names and polling overlap filled in.
 
     A kind's collection name comes from the settings, then from the system definition, then from the kind's
-    mapping. The overlap is raised to two polling intervals (at most `LONGEST_OVERLAP`), so that each polling
-    cycle reads again any changes that it may have missed.
+    mapping. The overlap is raised to two polling intervals (at most `MAX_OVERLAP_SECONDS`), so that each
+    polling cycle reads again any changes that it may have missed.
     """
     configured, definitions = config.systems, systems_of(config)
-    min_overlap = min(2 * config.poll.max, LONGEST_OVERLAP)
+    min_overlap = min(2 * config.poll.max, MAX_OVERLAP_SECONDS)
     gosuslugi_overlap, emias_overlap = (
         max(settings.overlap, min_overlap) for settings in (configured.gosuslugi, configured.emias)
     )

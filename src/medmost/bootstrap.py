@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from medmost.app import (
-    TEMPLATES,
+    TEMPLATES_DIR,
     App,
     _collections,
     _effective_system_settings,
@@ -19,30 +19,36 @@ from medmost.app import (
     soap_client,
 )
 from medmost.config import Config
-from medmost.config.system_files import check_together, kind_folders, systems_of, use_titles, with_channels
+from medmost.config.system_files import (
+    kind_folders,
+    systems_of,
+    use_titles,
+    validate_definitions,
+    with_channels,
+)
 from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import AgeLimits
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import BOTH, Doc, Fields, Side
 from medmost.features.booking.channel import FerChannel, Hub
 from medmost.features.booking.codes import load_codes
-from medmost.features.booking.local_visits import HeldRecords
+from medmost.features.booking.local_visits import LocalRecords
 from medmost.features.documents.cda.editions import load_editions
-from medmost.features.documents.channel import Documents
-from medmost.features.documents.dictionaries.loader import take_in_own
-from medmost.features.documents.drafts import Drafts
-from medmost.features.documents.remd.callbacks import take_result
+from medmost.features.documents.channel import RemdChannel
+from medmost.features.documents.dictionaries.loader import import_from_config
+from medmost.features.documents.drafts import DraftBuilder
+from medmost.features.documents.remd.callbacks import apply_result
 from medmost.features.documents.remd.connect import remd_client
 from medmost.features.documents.remd.registration import Registration
-from medmost.features.notifications.forwarding import notifier_of
+from medmost.features.notifications.forwarding import create_notifier
 from medmost.features.runs import store as runs
-from medmost.features.stages.transitions import renew
-from medmost.features.status.offline import remember_opening
+from medmost.features.stages.transitions import start_needed_rounds
+from medmost.features.status.offline import record_startup
 from medmost.mapping import load_mappings, mapping_hash
 from medmost.mapping.compiler import KindMapping
 from medmost.metrics import Metrics
-from medmost.queue.embedded import Doorbell
-from medmost.queue.factory import queue_at
+from medmost.queue.embedded import Wakeup
+from medmost.queue.factory import create_queue
 from medmost.store import erasure, key_ring, rollback, settings
 from medmost.store.backends.sqlite_lock import StateLock
 from medmost.store.clock import Clock
@@ -68,10 +74,10 @@ from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.availability import prepare_offers
 from medmost.sync.pairs.context import Context, RetentionPeriods
 from medmost.systems.adapter.record import own_members
-from medmost.systems.channels import BY_EXCHANGE, Channelled, KindChannel, NoChannel
-from medmost.systems.connect import Renewal
+from medmost.systems.channels import EXCHANGE_CHANNELS, ChannelRouter, KindChannel, NoChannel
+from medmost.systems.connect import SecretsCallback
 from medmost.systems.contract import HandsOverDocuments, System
-from medmost.systems.signing.signer import signer_of
+from medmost.systems.signing.signer import signer_from_settings
 from medmost.systems.soap.envelope import Templates
 
 LEASE_IN_DEADLINES = 3.25
@@ -131,7 +137,7 @@ async def open_app(
                     side: side_settings.collections
                     for side, side_settings in zip(BOTH, system_settings, strict=True)
                 }
-                await app.database.write(lambda tx: remember_opening(tx, app.context.cipher, config, names))
+                await app.database.write(lambda tx: record_startup(tx, app.context.cipher, config, names))
             yield app
         finally:
             await app.close()
@@ -143,7 +149,7 @@ async def _build(config: Config, clock: Clock | None) -> App:
     systems = systems_of(config)
     use_titles(systems)
     mappings = load_mappings(kind_folders(config.folder, systems))
-    check_together(systems, mappings)
+    validate_definitions(systems, mappings)
     mappings = with_channels(mappings, config.systems.gosuslugi.channels)
     database = await open_state(config)
     try:
@@ -162,8 +168,8 @@ async def _apply_config_changes(app: App, *, rereads: bool) -> None:
     await app.amended.look()
     await _set_initial_stages(app)
     await check_mapping_versions(context, database, reads=rereads)
-    await database.write(lambda tx: take_in_own(tx, context, config.folder))
-    await database.write(lambda tx: renew(tx, context, config.gate))
+    await database.write(lambda tx: import_from_config(tx, context, config.folder))
+    await database.write(lambda tx: start_needed_rounds(tx, context, config.gate))
     await database.write(lambda tx: verify_rules(tx, context, system_fingerprints(config)))
 
 
@@ -206,23 +212,23 @@ async def _prepare_database(context: Context, database: Database, config: Config
             tx, context.cipher, context.clock.now(), patient_key_path, not database.shared, files
         )
     )
-    database.keys = key_ring.FollowedKeys(context.cipher)
+    database.keys = key_ring.CipherKeys(context.cipher)
     await database.write(lambda tx: verify_environment(tx, config.environment.name))
     await check_for_rollback(context, database, files)
     if not database.shared:
         await database.write(deliveries.release_in_flight)
-        await database.write(lambda tx: runs.lose_all(tx, context.clock.now()))
+        await database.write(lambda tx: runs.mark_all_lost(tx, context.clock.now()))
 
 
 async def _assemble_app(config: Config, context: Context, database: Database, mappings_digest: str) -> App:
     leaders = Leaders(context.clock, context.writer, database)
     remd = config.systems.gosuslugi.remd
     editions, is_simulator = load_editions(config.folder / "documents"), config.environment.name == "stand"
-    drafts = Drafts(context, editions, remd.editions, remd.organizations, samples=is_simulator)
-    system_renewals: list[Renewal] = []
+    drafts = DraftBuilder(context, editions, remd.editions, remd.organizations, samples=is_simulator)
+    system_renewals: list[SecretsCallback] = []
     systems = await _connect(config, context, database, leaders, drafts, system_renewals)
-    wakeup, metrics, throughput = Doorbell(), Metrics(context.mappings), Throughput()
-    queue = queue_at(
+    wakeup, metrics, throughput = Wakeup(), Metrics(context.mappings), Throughput()
+    queue = create_queue(
         config.queue.address, prefix=config.queue.prefix, ca=config.queue.ca, sasl=config.queue.sasl
     )
     system_settings = config.systems
@@ -241,8 +247,8 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
             config.deliver.in_flight, system_settings.gosuslugi.in_flight, system_settings.emias.in_flight
         ),
         subscribe=subscribe,
-        told=counting_writes(metrics, throughput, context.clock),
-        count_pass=counting_passes(metrics),
+        told=write_metrics_callback(metrics, throughput, context.clock),
+        count_pass=poll_metrics_callback(metrics),
         lookout=EnvironmentGuard(
             context, database, systems, canaries_of(config, context.mappings), config.environment.name
         ),
@@ -275,7 +281,7 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
         systems=systems,
         engine=engine,
         receivers=receivers,
-        notifier=notifier_of(config, database, context),
+        notifier=create_notifier(config, database, context),
         bell=wakeup,
         metrics=metrics,
         pulse=throughput,
@@ -292,18 +298,18 @@ async def _connect(
     context: Context,
     database: Database,
     leaders: Leaders,
-    drafts: Drafts,
-    renewals: list[Renewal],
+    drafts: DraftBuilder,
+    renewals: list[SecretsCallback],
 ) -> dict[Side, System]:
     """Create the clients of both systems, and route kinds with a dedicated Gosuslugi channel through it."""
     systems = await connect_exchanges(config, context, database, leaders, renewals)
     settings = config.systems.gosuslugi
 
     def documents() -> KindChannel:
-        signer = signer_of(settings)
+        signer = signer_from_settings(settings)
         registration = None
         if settings.remd.url:
-            registration = Registration(context, database, drafts.shelf, remd_client(config), take_result)
+            registration = Registration(context, database, drafts.shelf, remd_client(config), apply_result)
         emias = systems[Side.EMIAS] if settings.remd.documents == "emias" else None
         if emias is not None and not isinstance(emias, HandsOverDocuments):
             ru = "Система ЕМИАС не отдаёт подписанных документов: уберите gosuslugi.remd.documents"
@@ -311,7 +317,9 @@ async def _connect(
             raise Fatal("MM-DOC-EMIAS", ru, en)
         command = settings.remd.doctor_command
         gost_only = config.environment.name == "production"
-        return Documents(context, database, drafts, signer, command, registration, emias, gost_only=gost_only)
+        return RemdChannel(
+            context, database, drafts, signer, command, registration, emias, gost_only=gost_only
+        )
 
     factories: dict[str, Callable[[], KindChannel]] = {
         "none": NoChannel,
@@ -321,7 +329,7 @@ async def _connect(
     if channels := _dedicated_channels(config):
         instances = {channel: factories[channel]() for channel in sorted(set(channels.values()))}
         by_kind = {kind: instances[channel] for kind, channel in channels.items()}
-        systems[Side.GOSUSLUGI] = Channelled(systems[Side.GOSUSLUGI], by_kind)
+        systems[Side.GOSUSLUGI] = ChannelRouter(systems[Side.GOSUSLUGI], by_kind)
     return systems
 
 
@@ -330,7 +338,7 @@ def _dedicated_channels(config: Config) -> dict[str, str]:
     return {
         kind: channel
         for kind, channel in config.systems.gosuslugi.channels.items()
-        if channel not in BY_EXCHANGE
+        if channel not in EXCHANGE_CHANNELS
     }
 
 
@@ -339,14 +347,14 @@ def fer_channel(config: Config, context: Context, database: Database) -> FerChan
 
     The hub is notified of changes to visits only if its URL is configured.
     """
-    gosuslugi, templates_dir = config.systems.gosuslugi, config.folder / TEMPLATES
+    gosuslugi, templates_dir = config.systems.gosuslugi, config.folder / TEMPLATES_DIR
     client = soap_client(config, gosuslugi.fer.hub_url) if gosuslugi.fer.hub_url else None
     hub = Hub(client, Templates(templates_dir), load_codes(templates_dir))
 
     def fields_of(kind: str, doc: Doc) -> Fields:
         return context.mappings[kind].read(Side.GOSUSLUGI, doc).fields
 
-    return FerChannel(HeldRecords(database, context.cipher), hub, fields_of, context.clock.now)
+    return FerChannel(LocalRecords(database, context.cipher), hub, fields_of, context.clock.now)
 
 
 def _subscriber(config: Config, context: Context, secrets: dict[Side, str]) -> Subscribe:
@@ -362,7 +370,7 @@ def _subscriber(config: Config, context: Context, secrets: dict[Side, str]) -> S
     return subscribe
 
 
-def counting_writes(
+def write_metrics_callback(
     metrics: Metrics, throughput: Throughput, clock: Clock
 ) -> Callable[[list[Outcome]], None]:
     """Return a callback that records write results in the metrics and the throughput counters."""
@@ -379,7 +387,7 @@ def counting_writes(
     return count
 
 
-def counting_passes(metrics: Metrics) -> Callable[[Side, str, PollResult, float], None]:
+def poll_metrics_callback(metrics: Metrics) -> Callable[[Side, str, PollResult, float], None]:
     """Return a callback that records the duration and the result of each polling cycle."""
 
     def count(side: Side, kind: str, result: PollResult, seconds: float) -> None:
@@ -410,8 +418,8 @@ def _verify_keys(
         rollback.start_generation(
             tx, now, newest_generation(files)
         )  # the files belong to an earlier database
-    erasure.recognise_people(tx, cipher, patient_key_path, make=create_patient_keys, fresh=is_new)
-    key_ring.settle(tx, cipher)
+    erasure.verify_patient_keys(tx, cipher, patient_key_path, make=create_patient_keys, fresh=is_new)
+    key_ring.finish_rotation(tx, cipher)
 
 
 async def _set_initial_stages(app: App) -> None:

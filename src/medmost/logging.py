@@ -85,12 +85,12 @@ def _clean_item(key: str, value: Any, depth: int) -> Any:
     return HIDDEN if key.lower() in _HIDDEN_KEYS and value is not None else clean(value, depth)
 
 
-def second_net(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
+def redact_event(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
     """Sanitize every value in the event. This is the last processor before the renderer."""
     return {key: _clean_item(key, value, 0) for key, value in event.items()}
 
 
-def without_expected(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
+def drop_expected(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
     """Drop events about an error that the code causes deliberately.
 
     To use it, wrap that code in ``with correlation(expected="MM-…")``.
@@ -104,7 +104,7 @@ def without_expected(_logger: WrappedLogger, _method: str, event: EventDict) -> 
 def _format_exception(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
     """Replace `exc_info` with the exception's type, message and stack locations.
 
-    Local variables and source lines are never included. The message is masked by `second_net`.
+    Local variables and source lines are never included. The message is masked by `redact_event`.
     """
     info = event.pop("exc_info", None)
     if info is True:
@@ -137,11 +137,11 @@ def configure(json: bool, level: int = logging.INFO) -> None:
     """Send all logs to stderr through one processor chain. Libraries are logged from WARNING upward."""
     chain: list[Processor] = [
         structlog.contextvars.merge_contextvars,
-        without_expected,
+        drop_expected,
         structlog.stdlib.add_log_level,
         structlog.processors.TimeStamper(fmt="iso", utc=True),
         _format_exception,
-        second_net,
+        redact_event,
     ]
     renderer: Processor = structlog.processors.JSONRenderer(ensure_ascii=False) if json else _render_line
     handler = logging.StreamHandler(sys.stderr)

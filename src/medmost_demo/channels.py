@@ -23,7 +23,7 @@ from medmost.features.status.schemas import ShowStatus
 from medmost.features.users.schemas import AddUser
 from medmost.server.run import serve_app
 from medmost.store.channels import policy_checks
-from medmost.terminal.output import bars, lang, tell
+from medmost.terminal.output import lang, print_localized, progress_bars
 from medmost_demo.channel_activity import Body, book_visit, complete_requests, export
 
 SIMULATOR_FLAGS: Final = ("--documents", "--hub", "--ferzl", "--events")
@@ -61,7 +61,7 @@ async def reserve_doctor(folder: Path, emias_url: str, people: list[Body]) -> Si
 async def invite_visitor(app: App, signer: Signer | None, password: str) -> None:
     """Create the doctor's account and print what a visitor can try."""
     portal, console = app.config.systems.gosuslugi.base_url, app.config.console.url
-    tell(
+    print_localized(
         f"КУ ФЭР: войдите в кабинет и запишитесь к врачу: {portal}/cabinet",
         f"КУ ФЭР: sign in as a citizen and book a visit at {portal}/cabinet",
     )
@@ -70,7 +70,7 @@ async def invite_visitor(app: App, signer: Signer | None, password: str) -> None
     await run(app, AddUser("doctor", "doctor", password, snils=signer.snils, actor="make demo"))
     command = ".venv/bin/python -m medmost_stand.doctor --archive documents.zip"
     citizen = f"{signer.citizen['login']} / {signer.citizen['password']}"
-    tell(
+    print_localized(
         f"РЭМД: откройте {console}/signing как doctor / {password}, скачайте архив, выполните\n  {command}\n"
         f"  и загрузите подписи. Результат появится в «Моём здоровье» у {citizen}",
         f"РЭМД: open {console}/signing as doctor / {password}, download the archive, run\n  {command}\n"
@@ -82,7 +82,7 @@ async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event
     """Send data through every channel, audit both systems and print the counts. Return the exit code."""
     server = asyncio.create_task(serve_app(app, stop))
     try:
-        with bars() as progress:
+        with progress_bars() as progress:
             await run(app, ImportLinks(consents), progress)
         await _wait_for(lambda: _is_idle(app), server)
         await _act(app, {consent["policy_number"] for consent in consents})
@@ -133,7 +133,7 @@ async def _documents(app: App) -> dict[str, int]:
 async def _has_checked_policies(app: App) -> bool:
     now = app.context.clock.now()
     return await app.database.read(
-        lambda tx: not policy_checks.unplanned(tx, 1) and not policy_checks.due(tx, now)
+        lambda tx: not policy_checks.unscheduled_links(tx, 1) and not policy_checks.due(tx, now)
     )
 
 
@@ -152,10 +152,10 @@ async def _print_counts(app: App) -> None:
     registered, rejected = documents.get("registered", 0), documents.get("refused", 0)
     booked = sum(row.number for row in (await run(app, ShowBookings())).counts if row.outcome == "done")
     checked, statuses = await _received(app, "ferzl", "asked"), await _received(app, "smev3", "messages")
-    tell(
+    print_localized(
         f"РЭМД: зарегистрировано документов: {registered}, отклонено: {rejected}",
         f"РЭМД: documents registered: {registered}, rejected: {rejected}",
     )
-    tell(f"КУ ФЭР: записей к врачу: {booked}", f"КУ ФЭР: visits booked: {booked}")
-    tell(f"ФЕРЗЛ: проверено полисов: {checked}", f"ФЕРЗЛ: policies checked: {checked}")
-    tell(f"СМЭВ 3: передано статусов: {statuses}", f"СМЭВ 3: statuses sent: {statuses}")
+    print_localized(f"КУ ФЭР: записей к врачу: {booked}", f"КУ ФЭР: visits booked: {booked}")
+    print_localized(f"ФЕРЗЛ: проверено полисов: {checked}", f"ФЕРЗЛ: policies checked: {checked}")
+    print_localized(f"СМЭВ 3: передано статусов: {statuses}", f"СМЭВ 3: statuses sent: {statuses}")

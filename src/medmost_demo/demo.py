@@ -32,13 +32,13 @@ from medmost.features.runs.migration.cli import print_audit as show_audit
 from medmost.features.runs.schemas import AuditNow, Migrate, Migrated
 from medmost.features.status.schemas import Status
 from medmost.features.users.schemas import AddUser
-from medmost.files.access import unusable
+from medmost.files.access import to_file_error
 from medmost.logging import configure
 from medmost.server.run import serve_app
 from medmost.store.backends.sqlite_lock import StateLock
 from medmost.store.records import links
-from medmost.terminal.formatting import counted
-from medmost.terminal.output import bars, complain, lang, out, say, tell
+from medmost.terminal.formatting import format_counts
+from medmost.terminal.output import lang, localized, out, print_error, print_localized, progress_bars
 from medmost_demo import channels
 from medmost_demo.fhir_clinic import fhir_server, fill
 from medmost_demo.fhir_data import FhirData
@@ -94,12 +94,12 @@ def main() -> None:
     try:
         code = asyncio.run(demo(options))
     except MedmostError as error:
-        complain(error)
+        print_error(error)
         code = 2
     except OSError as error:
-        if (known := unusable(error)) is None:
+        if (known := to_file_error(error)) is None:
             raise
-        complain(known)
+        print_error(known)
         code = 2
     sys.exit(code)
 
@@ -344,7 +344,7 @@ async def tell_connected(app: App, people: list[dict[str, Any]], portal: str) ->
 async def once(app: App, people: list[dict[str, Any]], began: float) -> int:
     """Links, migrates, delivers, audits, tells."""
     rows = consents(people)
-    with bars() as progress:
+    with progress_bars() as progress:
         linked = await run(app, ImportLinks(rows), progress)
         moved = await run(app, Migrate(compare=False), progress)
         audited = await run(app, AuditNow(lang=lang()), progress)
@@ -355,19 +355,19 @@ async def once(app: App, people: list[dict[str, Any]], began: float) -> int:
     }
     seconds = time.monotonic() - began
     share = len(linked.linked) * 100 // max(len(people), 1)
-    tell(f"Людей {len(people)}, подключено {share} %", f"{len(people)} people, {share} % linked")
+    print_localized(f"Людей {len(people)}, подключено {share} %", f"{len(people)} people, {share} % linked")
     if out.is_terminal:
-        rest = counted(waiting, "state_") or say("ничего", "nothing")
-        tell(
+        rest = format_counts(waiting, "state_") or localized("ничего", "nothing")
+        print_localized(
             f"Записей {_sum(status, 'pairs')}, совпадают {_sum(status, 'level')}; остальное: {rest}",
             f"{_sum(status, 'pairs')} records, {_sum(status, 'level')} in sync; the others: {rest}",
         )
     else:  # programs read this line, as the others below
-        tell(
+        print_localized(
             f"Пар {_sum(status, 'pairs')}, сходятся {_sum(status, 'level')}, ждут человека: {waiting}",
             f"{_sum(status, 'pairs')} pairs, {_sum(status, 'level')} level, for a person: {waiting}",
         )
-    tell(
+    print_localized(
         f"Сверка: {'сходится' if audited.healthy else 'НЕ сходится'}",
         f"Audit: {'agreed' if audited.healthy else 'NOT agreed'}",
     )
@@ -376,7 +376,7 @@ async def once(app: App, people: list[dict[str, Any]], began: float) -> int:
     else:  # programs read these lines
         for finding in audited.findings[:20]:
             out.print(msgspec.to_builtins(finding))
-    tell(f"Готово за {seconds:.1f} с", f"Done in {seconds:.1f} s")
+    print_localized(f"Готово за {seconds:.1f} с", f"Done in {seconds:.1f} s")
     stuck = (
         any(msgspec.structs.astuple(status.deliveries)) or _sum(status, "behind") or _sum(status, "refused")
     )
@@ -406,7 +406,7 @@ async def live(
     running = asyncio.create_task(serve_app(app, stop))
     newcomer = newcomer_of(people)
     connected = [one for one in people if one is not newcomer]
-    with bars() as progress:
+    with progress_bars() as progress:
         await run(app, ImportLinks(consents(connected)), progress)
     telling = asyncio.create_task(tell_connected(app, people, f"http://127.0.0.1:{gosuslugi}"))
     for port in (gosuslugi, emias) if options.emias is None else (gosuslugi,):
@@ -417,23 +417,23 @@ async def live(
             continue
     await add_users(app)
     trusted = [one for one in connected if _is_adult_user(one)][:3]
-    out.print(f"{say('Пульт', 'Console')}:    http://127.0.0.1:{console}/")
-    out.print(f"{say('Госуслуги', 'Gosuslugi')}: http://127.0.0.1:{gosuslugi}/cabinet")
+    out.print(f"{localized('Пульт', 'Console')}:    http://127.0.0.1:{console}/")
+    out.print(f"{localized('Госуслуги', 'Gosuslugi')}: http://127.0.0.1:{gosuslugi}/cabinet")
     if options.emias is None:
-        out.print(f"{say('ЕМИАС', 'EMIAS')}:     http://127.0.0.1:{emias}/registry")
+        out.print(f"{localized('ЕМИАС', 'EMIAS')}:     http://127.0.0.1:{emias}/registry")
     else:
         out.print(f"FHIR:      {app.config.systems.emias.base_url}")
     logins = ", ".join(f"{one['login']} / {one['password']}" for one in trusted)
-    out.print(say("Вход в кабинет: ", "Cabinet logins: ") + logins)
+    out.print(localized("Вход в кабинет: ", "Cabinet logins: ") + logins)
     if newcomer is not None:
         login = f"{newcomer['login']} / {newcomer['password']}"
-        tell(f"ЕМИАС ещё не подключён: {login}", f"EMIAS not yet connected: {login}")
-    tell("Вход в регистратуру: registrar / Demo-1", "Registry login: registrar / Demo-1")
+        print_localized(f"ЕМИАС ещё не подключён: {login}", f"EMIAS not yet connected: {login}")
+    print_localized("Вход в регистратуру: registrar / Demo-1", "Registry login: registrar / Demo-1")
     names = ", ".join(f"{name} / {DEMO_PASSWORD}" for name in DEMO_USERS)
-    tell(f"Вход в пульт: {names}", f"Console logins: {names}")
+    print_localized(f"Вход в пульт: {names}", f"Console logins: {names}")
     if options.channels:
         await channels.invite_visitor(app, signer, DEMO_PASSWORD)
-    tell("Остановить: Ctrl-C", "Stop: Ctrl-C")
+    print_localized("Остановить: Ctrl-C", "Stop: Ctrl-C")
     try:
         await running
     finally:

@@ -23,7 +23,7 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.load import shipped
-from medmost.terminal.output import bars, lang, out, say, tell
+from medmost.terminal.output import lang, localized, out, print_localized, progress_bars
 from medmost_demo.fhir_clinic import put_all
 from medmost_demo.fhir_files import Dataset, add_fictional_identifiers, batches, read_directory
 
@@ -45,7 +45,7 @@ class FhirData:
         """Read the directory and name the rejected files. Raise `Fatal` if it contains no usable resource."""
         dataset = read_directory(directory) if directory.is_dir() else Dataset()
         for name, (ru, en) in dataset.rejected.items():
-            tell(f"Файл {name} отклонён: {ru}", f"Rejected {name}: {en}")
+            print_localized(f"Файл {name} отклонён: {ru}", f"Rejected {name}: {en}")
         if not dataset.resources:
             raise Fatal(
                 "MM-DEMO-FOLDER",
@@ -68,7 +68,7 @@ class FhirData:
                     for resource in batch:
                         await self._put(session, url, resource)
         count -= len(self._not_loaded)
-        tell(f"Загружено ресурсов FHIR: {count}", f"Loaded {count} FHIR resources")
+        print_localized(f"Загружено ресурсов FHIR: {count}", f"Loaded {count} FHIR resources")
 
     async def _put(self, session: aiohttp.ClientSession, url: str, resource: Doc) -> None:
         key, headers = (
@@ -80,7 +80,9 @@ class FhirData:
                 if not response.ok:
                     self._not_loaded.add(key)
                     reason = " ".join((await response.text()).split())[:300]
-                    tell(f"Сервер не принял {key}: {reason}", f"The server rejected {key}: {reason}")
+                    print_localized(
+                        f"Сервер не принял {key}: {reason}", f"The server rejected {key}: {reason}"
+                    )
         except aiohttp.ClientError as error:
             ru, en = f"Сервер FHIR недоступен: {error}", f"the FHIR server is unreachable: {error}"
             raise Fatal("MM-DEMO-STAND", ru, en) from None
@@ -91,7 +93,7 @@ class FhirData:
             {"oid": str(account), "policy_number": policy, "consent": {"text": "демонстрационное согласие"}}
             for account, policy in enumerate(self._policies, FIRST_ACCOUNT)
         ]
-        with bars() as progress:
+        with progress_bars() as progress:
             if consents:
                 await run(app, ImportLinks(consents), progress)
             migrated = await run(app, Migrate(compare=False), progress)
@@ -115,7 +117,7 @@ class FhirData:
             tally = tallies[kind] = Tally()
             for key in (key for key in self._resources if key.startswith(f"{type_}/")):
                 if key in self._not_loaded:
-                    tally.held[say("не принят сервером FHIR", "rejected by the FHIR server")] += 1
+                    tally.held[localized("не принят сервером FHIR", "rejected by the FHIR server")] += 1
                 elif key not in rows:  # withdrawn, not done, merged or expired
                     tally.not_applicable += 1
                 elif rows[key].state == PairState.LEVEL:
@@ -134,16 +136,18 @@ def _reason(row: PairRow) -> str:
         )
         return "; ".join(dict.fromkeys(reasons))
     if pair.refused:
-        return say("отказ Госуслуг: ", "rejected by Gosuslugi: ") + pair.refused.partition(": ")[2]
+        return localized("отказ Госуслуг: ", "rejected by Gosuslugi: ") + pair.refused.partition(": ")[2]
     if row.state == PairState.NO_CONSENT:
-        return say("нет пациента с подключённым полисом", "no patient with a linked policy")
+        return localized("нет пациента с подключённым полисом", "no patient with a linked policy")
     if row.state == PairState.BEHIND:
-        return say("ждёт пациента, организацию или расписание", "waiting for its patient, clinic or schedule")
+        return localized(
+            "ждёт пациента, организацию или расписание", "waiting for its patient, clinic or schedule"
+        )
     return str(pair.hold or row.state)
 
 
 def _print(app: App, tallies: dict[str, Tally]) -> None:
-    headings = say(
+    headings = localized(
         "Тип данных|Синхронизировано|Задержано|Не применимо", "Data type|Synchronized|Held|Not applicable"
     )
     table = Table(*headings.split("|"), box=None)
@@ -153,6 +157,6 @@ def _print(app: App, tallies: dict[str, Tally]) -> None:
     for kind, tally in tallies.items():
         if tally.held:
             title = app.context.kind(kind)
-            tell(f"Задержано, {kind} ({title.title_ru}):", f"Held, {kind}:")
+            print_localized(f"Задержано, {kind} ({title.title_ru}):", f"Held, {kind}:")
         for reason, count in tally.held.most_common():
             out.print(f"{count:6}  {reason}", markup=False, soft_wrap=True)

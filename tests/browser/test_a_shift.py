@@ -10,7 +10,7 @@ from playwright.async_api import expect
 
 from browser.effort import Counter, counted
 from browser.watched import MARKS, Watched, chromium, picture
-from medmost.auth.sessions import IDLE
+from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS
 from medmost.store.history import events
 from support.console.server import Office, office
 from support.console.users import PASSWORD
@@ -85,7 +85,7 @@ async def test_operator_completes_a_shift_with_few_actions(here: Office, watched
     await page.locator("tr:not(.done) th a").click()
     await page.locator("[name=value]").fill("Стрижова")
     await here.town.database.write(
-        lambda tx: tx.execute("UPDATE console_session SET seen_at = seen_at - ?", (IDLE + 1,))
+        lambda tx: tx.execute("UPDATE console_session SET seen_at = seen_at - ?", (IDLE_TIMEOUT_SECONDS + 1,))
     )
     await page.keyboard.press("Control+Enter")
     dialog = page.get_by_role("dialog")

@@ -9,7 +9,7 @@ from pathlib import Path
 from playwright.async_api import expect
 
 from browser.watched import MARKS, chromium
-from medmost.features.documents.cda.parse import read_head
+from medmost.features.documents.cda.parse import read_header
 from medmost_stand.doctor import sign
 from support.e2e.processes import answered, ask, link_everyone, medmost, stand, until
 
@@ -62,14 +62,14 @@ async def test_doctor_signs_twenty_documents_at_both_widths(tmp_path: Path) -> N
                     await page.get_by_role("button", name="Скачать архив").click()
                 with zipfile.ZipFile(await (await download.value).path()) as archive:
                     files = {name: archive.read(name) for name in archive.namelist()}
-                assert [read_head(file).doctor for file in files.values()] == [DOCTOR] * BATCH
+                assert [read_header(file).doctor for file in files.values()] == [DOCTOR] * BATCH
 
                 foreign = next(row["id"] for row in await unsigned(None) if f"{row['id']}.xml" not in files)
                 denied = await page.request.get(f"{running.url}/signing/archive?id={foreign}")
                 assert "MM-DOC-GONE" in await denied.text()
                 foreign_file = (await ask(systems, "documents.show", id=foreign))["file"].encode()
                 signatures = {f"{name}.sig": sign(file, DOCTOR) for name, file in files.items()}
-                signatures[f"{foreign}.xml.sig"] = sign(foreign_file, read_head(foreign_file).doctor)
+                signatures[f"{foreign}.xml.sig"] = sign(foreign_file, read_header(foreign_file).doctor)
                 signatures["notes.sig"] = b"not a signature"
                 uploads = [
                     {"name": name, "mimeType": "application/octet-stream", "buffer": content}

@@ -10,7 +10,7 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.watched import MARKS, Watched, chromium, shuts_out
-from medmost.auth.sessions import IDLE
+from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS
 from support.console.server import Office, office, policy
 from support.console.users import PASSWORD
 
@@ -32,7 +32,9 @@ class Console:
     async def expire_sessions(self) -> None:
         """Make all sessions exceed the idle timeout."""
         await self.here.town.database.write(
-            lambda tx: tx.execute("UPDATE console_session SET seen_at = seen_at - ?", (IDLE + 1,))
+            lambda tx: tx.execute(
+                "UPDATE console_session SET seen_at = seen_at - ?", (IDLE_TIMEOUT_SECONDS + 1,)
+            )
         )
 
 

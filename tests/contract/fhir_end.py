@@ -20,7 +20,7 @@ from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.http.aiohttp_transport import AiohttpTransport
-from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import EmiasSettings
 from medmost_demo.fhir_clinic import FHIR_KINDS
 from services.brokers import alone_at
@@ -47,7 +47,7 @@ class Wire(AiohttpTransport):
         response = await super().__call__(request)
         if request.method == self.loses and not request.url.endswith("/_search"):
             self.loses = ""
-            raise NoAnswer("lost on its way back", arrived=True)
+            raise NoResponse("lost on its way back", arrived=True)
         return response
 
 

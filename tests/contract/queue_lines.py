@@ -29,7 +29,7 @@ from aiokafka.errors import GroupCoordinatorNotAvailableError
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.queue.contract import Consumer, Queue
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.queue.kafka import Kafka
 from medmost.queue.rabbitmq import RabbitMQ
 from medmost.store.clock import Clock
@@ -101,7 +101,7 @@ class Line:
         await self.here.engine.poll_once()
 
     def relay(self, queue: Queue) -> Relay:
-        self.relays.append(Relay(self.here.context, self.here.database, queue, Doorbell()))
+        self.relays.append(Relay(self.here.context, self.here.database, queue, Wakeup()))
         return self.relays[-1]
 
     async def relays_once(self) -> None:
@@ -117,7 +117,7 @@ class Line:
     @asynccontextmanager
     async def works(self, *, relays: bool = True) -> AsyncIterator[None]:
         """Run a relay and a deliverer, and stop them gracefully as SIGTERM does."""
-        stop, bell = asyncio.Event(), Doorbell()
+        stop, bell = asyncio.Event(), Wakeup()
         context, database, system = self.here.context, self.here.database, self.here.systems[SIDE]
         feed = None if self.queue is None else BrokerFeed(context, self.queue, SIDE, bell)
         running = [

@@ -17,7 +17,7 @@ import pytest_asyncio
 
 from contract.queue_lines import TOPIC, Line, line
 from medmost.domain.errors import Fatal, Transient
-from medmost.queue.contract import envelopes, opened
+from medmost.queue.contract import decode_message, encode_messages
 from medmost.queue.kafka import Kafka
 from medmost.queue.rabbitmq import RabbitMQ
 from medmost.store.records.broker_marks import OVERDUE_SECONDS, RELAY_SECONDS
@@ -254,8 +254,8 @@ async def test_rejected_rabbitmq_password_is_reported() -> None:
 
 
 def test_envelope_contains_only_numbers() -> None:
-    bodies = envelopes(list(range(250)))
-    assert [len(opened(body)) for body in bodies] == [100, 100, 50]
+    bodies = encode_messages(list(range(250)))
+    assert [len(decode_message(body)) for body in bodies] == [100, 100, 50]
     assert bodies[2][:14] == b'{"v":1,"refs":'
     for body in (
         b'{"v":2,"refs":[1]}',
@@ -265,7 +265,7 @@ def test_envelope_contains_only_numbers() -> None:
         b"\xff",
     ):
         with pytest.raises(ValueError):  # noqa: PT011  # whatever is wrong with it, that is what the reader catches
-            opened(body)
+            decode_message(body)
 
 
 # Full synchronization.

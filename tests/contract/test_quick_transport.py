@@ -11,8 +11,8 @@ import aiohttp.web
 import pytest
 
 from medmost.systems.http.aiohttp_transport import AiohttpTransport
-from medmost.systems.http.stdlib_transport import QuickTransport
-from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer, Transport
+from medmost.systems.http.stdlib_transport import StdlibTransport
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, Transport
 from support.ports import free_port
 
 Serve = Callable[[aiohttp.web.BaseRequest], Awaitable[aiohttp.web.StreamResponse]]
@@ -36,7 +36,7 @@ def never() -> Transport:
 
 
 async def ask(url: str, body: bytes | None = None, timeout: float = 5, other: object = never) -> HttpResponse:
-    transport = QuickTransport(other, connect=3)
+    transport = StdlibTransport(other, connect=3)
     method, headers = "GET" if body is None else "POST", {"X-Client": "medmost"}
     try:
         return await transport(
@@ -71,7 +71,7 @@ async def test_slow_response_times_out() -> None:
 
     async with server(drip) as url:
         started_at = time.monotonic()
-        with pytest.raises(NoAnswer) as caught:
+        with pytest.raises(NoResponse) as caught:
             await ask(url, timeout=0.3)
         assert caught.value.arrived
         await asyncio.get_running_loop().shutdown_default_executor()  # as at program exit
@@ -79,7 +79,7 @@ async def test_slow_response_times_out() -> None:
 
 
 async def test_failure_is_diagnosed_by_fallback_transport() -> None:
-    with pytest.raises(NoAnswer) as caught:
+    with pytest.raises(NoResponse) as caught:
         await ask(f"http://127.0.0.1:{free_port()}/", other=careful)
     assert not caught.value.arrived
 

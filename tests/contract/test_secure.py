@@ -13,7 +13,7 @@ import pytest
 from contract.queue_lines import TOPIC
 from medmost.domain.errors import Transient, Unusable
 from medmost.queue.contract import Queue
-from medmost.queue.factory import queue_at
+from medmost.queue.factory import create_queue
 from medmost.store import settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from services.brokers import secure
@@ -36,7 +36,7 @@ async def goodbyes() -> AsyncIterator[None]:
 
 
 def queue(url: str, ca: str, sasl: str) -> Queue:
-    broker_queue = queue_at(url, prefix=f"t{token_hex(4)}", ca=ca, sasl=sasl)
+    broker_queue = create_queue(url, prefix=f"t{token_hex(4)}", ca=ca, sasl=sasl)
     assert broker_queue is not None
     return broker_queue
 

@@ -26,7 +26,7 @@ from medmost.store.channels.policy_checks import PolicyCheck
 from medmost.store.controls import comparisons, stages, trials
 from medmost.store.controls.comparisons import Comparison
 from medmost.store.database import Database
-from medmost.store.filters import Narrowing
+from medmost.store.filters import RecordFilter
 from medmost.store.history import counters, events
 from medmost.store.records import (
     broker_marks,
@@ -102,7 +102,7 @@ async def test_a_failed_transaction_leaves_nothing(state: Database) -> None:
         refs.add_previous_keys(tx, [("policy", b"old", 1)])
         deliveries.save(tx, [due(1)])
         conflicts.record(tx, CIPHER, [conflicts.DetectedConflict(1, "policy", "f", "a", "b", 1, 1)], 1.0)
-        counters.add_to_books(tx, [("emias", "policy", "detected", 1)])
+        counters.add_counts(tx, [("emias", "policy", "detected", 1)])
         stages.set_stage(tx, "policy", "full")
         events.add_event(tx, 1.0, "brake")
         cursors.move_cursor(tx, "emias", "policy", {"page": 2})
@@ -402,8 +402,8 @@ async def test_clock_rollback_does_not_delay_republishing(state: Database) -> No
 
 async def test_clock_rollback_does_not_extend_hub_deadlines(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(number, None) for number in (1, 2)]))
-    await state.write(lambda tx: bookings.begin(tx, 1, "book", 4000.0, 4008.0))
-    await state.write(lambda tx: bookings.begin(tx, 2, "book", 1000.0, 1008.0))  # after the rollback
+    await state.write(lambda tx: bookings.start_call(tx, 1, "book", 4000.0, 4008.0))
+    await state.write(lambda tx: bookings.start_call(tx, 2, "book", 1000.0, 1008.0))  # after the rollback
     await state.write(lambda tx: bookings.clock_set_back(tx, 3000.0, 1000.0))
     assert await state.read(lambda tx: bookings.overdue(tx, 1007.0)) == []
     assert [call.pair for call in await state.read(lambda tx: bookings.overdue(tx, 1009.0))] == [1, 2]
@@ -545,7 +545,7 @@ async def test_statistics_follow_comparison_updates(state: Database) -> None:
     def enter(tx: Transaction) -> None:
         comparisons.save(tx, compared(1, "equal"))
         found = comparisons.save(tx, compared(2, "undecided", differing=("sex",)))
-        comparisons.seal(tx, CIPHER, found, comparisons.Values(expected={"sex": "male"}))
+        comparisons.store_values(tx, CIPHER, found, comparisons.Values(expected={"sex": "male"}))
         comparisons.save(tx, compared(3, "waiting"))
         judged = comparisons.save(tx, replace(found, verdict="emias", judged_at=2.0), found)
         assert comparisons.values_of(tx, CIPHER, judged).expected == {"sex": "male"}
@@ -554,33 +554,37 @@ async def test_statistics_follow_comparison_updates(state: Database) -> None:
     await state.write(enter)
 
     def look(tx: Transaction) -> None:
-        (totals,) = comparisons.numbers(tx, ["policy"], ("operation",), round_=1)
+        (totals,) = comparisons.sum_counters(tx, ["policy"], ("operation",), round_=1)
         assert {name: totals[name] for name in ("compared", "undecided", "emias")} == {
             "compared": 2, "undecided": 0, "emias": 1,
         }  # fmt: skip
-        fields = comparisons.numbers(tx, ["policy"], ("field",), since="1970-01-01")
+        fields = comparisons.sum_counters(tx, ["policy"], ("field",), since="1970-01-01")
         assert [(row["field"], row["compared"], row["emias"]) for row in fields] == [
             ("phone", 2, 0),
             ("sex", 2, 1),
         ]
-        assert comparisons.numbers(tx, ["policy"], ("day", "organization"))[0]["organization"] == "1.2.643"
+        assert (
+            comparisons.sum_counters(tx, ["policy"], ("day", "organization"))[0]["organization"] == "1.2.643"
+        )
         assert (comparisons.patients(tx, "policy", 1), comparisons.lag(tx, "policy", 1, 0.95)) == (2, 3.0)
         assert comparisons.since(tx, "policy", 1, 0.0, 9e9) == (2, 0)
         assert [comparison.pair for comparison in comparisons.due(tx, 5.0)] == [3]
-        assert [comparison.pair for comparison in comparisons.standing_of(tx, 2)] == [2]
+        assert [comparison.pair for comparison in comparisons.unresolved_for_pair(tx, 2)] == [2]
         assert comparisons.explained(tx, [1, 2, 3]) == {2, 3}
-        assert comparisons.how_many(tx, ["policy"]) == {"policy": {"equal": 1, "emias": 1, "waiting": 1}}
+        assert comparisons.count_by_verdict(tx, ["policy"]) == {
+            "policy": {"equal": 1, "emias": 1, "waiting": 1}
+        }
         assert [
             comparison.pair
             for comparison in comparisons.page(tx, ("emias",), ("policy",), organization="1.2.643")
         ] == [2]
-        assert comparisons.unanswered(tx, "policy", Side.EMIAS)[0].pair == 3
+        assert comparisons.without_counterpart(tx, "policy", Side.EMIAS)[0].pair == 3
 
     await state.read(look)
     (judged,) = (
         retention_rule for retention_rule in retention.SIMPLE if retention_rule.name == "judged_values"
     )
-    assert await state.write(lambda tx: retention.forget(tx, judged, 3.0)) == 1
+    assert await state.write(lambda tx: retention.purge(tx, judged, 3.0)) == 1
 
 
 async def test_trials_and_proposals_round_trip(state: Database) -> None:
@@ -597,8 +601,8 @@ async def test_trials_and_proposals_round_trip(state: Database) -> None:
     wanted = trials.Proposal(kind="policy", stage="full", proposed_by="anna", proposed_at=2.5)
 
     def keep(tx: Transaction) -> None:
-        trials.keep(tx, trial)
-        trials.count_never(tx, "policy")
+        trials.save(tx, trial)
+        trials.count_never_event(tx, "policy")
         trials.count_outage(tx, Side.EMIAS)
         trials.set_sampled(tx, "policy", 3.5)
         trials.propose(tx, replace(wanted, stage="roll-out:1"))
@@ -624,7 +628,7 @@ async def test_documents_are_counted_and_purged(state: Database) -> None:
     gone = 0
     for retention_rule in retention.SIMPLE:
         if retention_rule.table == "document":
-            gone += await state.write(partial(retention.forget, one=retention_rule, before=2.0))
+            gone += await state.write(partial(retention.purge, one=retention_rule, before=2.0))
     assert (gone, await state.read(documents.count)) == (2, {"signed": 1})
 
 
@@ -647,15 +651,15 @@ async def test_lists_are_filtered_and_sorted(state: Database) -> None:
         assert fields(tx, order="field") == [2, 3, 1]
         (second,) = conflicts.page(tx, CIPHER, conflicts.ConflictFilter(state="open"), None, 10)[1:2]
         assert fields(tx, second.id, order="field") == [3, 1]
-        assert fields(tx, narrowing=Narrowing(clinic="1.2.2")) == [2, 3]
-        assert fields(tx, narrowing=Narrowing(older=1.5)) == [1]
-        assert fields(tx, narrowing=Narrowing(assigned_to="anna", now=20.0)) == [2]
-        assert fields(tx, narrowing=Narrowing(assigned_to="", now=20.0)) == [1, 3]
-        assert fields(tx, narrowing=Narrowing(assigned_to="anna", now=100.0)) == []
+        assert fields(tx, narrowing=RecordFilter(clinic="1.2.2")) == [2, 3]
+        assert fields(tx, narrowing=RecordFilter(older=1.5)) == [1]
+        assert fields(tx, narrowing=RecordFilter(assigned_to="anna", now=20.0)) == [2]
+        assert fields(tx, narrowing=RecordFilter(assigned_to="", now=20.0)) == [1, 3]
+        assert fields(tx, narrowing=RecordFilter(assigned_to="anna", now=100.0)) == []
         assert clinics.organizations(tx, 10) == ["1.2.1", "1.2.2"]
         assert clinics.listed_pairs(tx, ["policy"], ["invalid"]) == [1, 2, 3]
         assert assignments.mark(tx, 20.0) == (1, 10.0)
-        assert deliveries.list_dead(tx, kinds=["policy"], narrowing=Narrowing(clinic="1.2.2")) == []
+        assert deliveries.list_dead(tx, kinds=["policy"], narrowing=RecordFilter(clinic="1.2.2")) == []
 
     await state.write(fill)
     await state.read(look)

@@ -12,7 +12,7 @@ from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.systems.contract import Page, Write
-from medmost.systems.http.client import Answer, Call, Http
+from medmost.systems.http.client import Call, HttpClient, SystemResponse
 from medmost_stand.world import World, build_world
 
 ONE_SECOND = datetime(2026, 11, 20, 12, 0, 30, tzinfo=MOSCOW)
@@ -112,9 +112,9 @@ async def test_requests_come_with_their_orders(end: End) -> None:
 
 async def test_error_body_is_not_stored_as_order(end: End, monkeypatch: pytest.MonkeyPatch) -> None:
     """If it were stored, it would hide the order until the request changes."""
-    request, call = await a_request(end), Http.call
+    request, call = await a_request(end), HttpClient.call
 
-    async def spoilt(self: Http, asked: Call) -> Answer:
+    async def spoilt(self: HttpClient, asked: Call) -> SystemResponse:
         response = await call(self, asked)
         return (
             msgspec.structs.replace(response, body=b'{"code": "internal"}')
@@ -124,7 +124,7 @@ async def test_error_body_is_not_stored_as_order(end: End, monkeypatch: pytest.M
 
     system = end.adapter()
     with monkeypatch.context() as patch:
-        patch.setattr(Http, "call", spoilt)
+        patch.setattr(HttpClient, "call", spoilt)
         with pytest.raises(Transient):
             await system.read("request", request.ref)
         listed, last = await read_all(system.changes("request", None))

@@ -21,10 +21,10 @@ from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.gosuslugi.orders import Orders
 from medmost.systems.http.aiohttp_transport import AiohttpTransport
-from medmost.systems.http.client import Answer, Call, Http
-from medmost.systems.http.limits import CallLimits, calling_for, ending_by
-from medmost.systems.http.tokens import Grant, TokenKeeper
-from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
+from medmost.systems.http.client import Call, HttpClient, SystemResponse
+from medmost.systems.http.limits import CallLimits, request_deadline, request_purpose
+from medmost.systems.http.tokens import Grant, TokenManager
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import GosuslugiSettings
 
 COMPLAIN = {
@@ -50,7 +50,7 @@ class HandClock:
 class Script:
     """A transport that records requests and returns scripted responses, repeating the last one."""
 
-    def __init__(self, *lines: HttpResponse | NoAnswer | Callable[[HttpRequest], HttpResponse]) -> None:
+    def __init__(self, *lines: HttpResponse | NoResponse | Callable[[HttpRequest], HttpResponse]) -> None:
         self.lines = list(lines)
         self.asked: list[HttpRequest] = []
 
@@ -58,7 +58,7 @@ class Script:
         self.asked.append(request)
         line = self.lines.pop(0) if len(self.lines) > 1 else self.lines[0]
         await asyncio.sleep(0)
-        if isinstance(line, NoAnswer):
+        if isinstance(line, NoResponse):
             raise line
         return line(request) if callable(line) else line
 
@@ -77,10 +77,10 @@ def said(side: Side, code: str) -> Any:
     return {"code": code, "message": "Время занято"}
 
 
-def system(side: Side, script: Script, clock: HandClock | None = None, **limits: Any) -> Http:
+def system(side: Side, script: Script, clock: HandClock | None = None, **limits: Any) -> HttpClient:
     clock = clock or HandClock()
     gate = CallLimits(side, clock, **({"per_minute": 1000, "in_flight": 4} | limits))
-    return Http(side, "http://127.0.0.1:1", script, gate, clock, COMPLAIN[side])
+    return HttpClient(side, "http://127.0.0.1:1", script, gate, clock, COMPLAIN[side])
 
 
 def call(**changes: Any) -> Call:
@@ -88,7 +88,7 @@ def call(**changes: Any) -> Call:
     return Call(**(defaults | changes))
 
 
-async def error_of(http: Http, **changes: Any) -> MedmostError:
+async def error_of(http: HttpClient, **changes: Any) -> MedmostError:
     with pytest.raises(MedmostError) as caught:
         await http.call(call(**changes))
     return caught.value
@@ -162,14 +162,17 @@ def test_retry_after_is_seconds_or_a_date(header, seconds) -> None:
 def test_clock_skew_does_not_extend_retry_after() -> None:
     retry_at = "Mon, 23 Nov 2026 09:00:30 GMT"
     assert error_mapping.retry_after(retry_at, HandClock().now(), "Mon, 23 Nov 2026 09:00:00 GMT") == 30
-    assert error_mapping.retry_after(retry_at, HandClock().now(), "no date") == error_mapping.LONGEST_WISH
+    assert (
+        error_mapping.retry_after(retry_at, HandClock().now(), "no date")
+        == error_mapping.MAX_RETRY_AFTER_SECONDS
+    )
 
 
 @pytest.mark.parametrize(
     ("none", "code", "arrived"),
     [
-        (NoAnswer("x", arrived=False), "MM-SYS-UNREACHABLE", False),
-        (NoAnswer("x", arrived=True), "MM-SYS-LOST", True),
+        (NoResponse("x", arrived=False), "MM-SYS-UNREACHABLE", False),
+        (NoResponse("x", arrived=True), "MM-SYS-LOST", True),
     ],
 )
 async def test_missing_response_reports_whether_request_arrived(side, none, code, arrived) -> None:
@@ -212,7 +215,7 @@ async def test_redirect_is_not_followed(side) -> None:
 class Tokens:
     def __init__(self, clock: HandClock) -> None:
         self.issued = 0
-        self.keeper = TokenKeeper(self.obtain, self.load, self.save, clock)
+        self.keeper = TokenManager(self.obtain, self.load, self.save, clock)
 
     async def obtain(self) -> Grant:
         self.issued += 1
@@ -233,7 +236,7 @@ async def test_rejected_token_is_renewed_and_repeated_once(side) -> None:
     script = Script(answer(401), answer(200, {"ok": 1}))
     http = system(side, script)
     tokens = Tokens(HandClock())
-    http.authorise(tokens.keeper)
+    http.set_token_source(tokens.keeper)
     assert (await http.call(call())).object() == {"ok": 1}
     assert [bearer(request) for request in script.asked] == ["t1", "t2"]
 
@@ -242,7 +245,7 @@ async def test_second_token_rejection_is_transient_and_not_arrived(side) -> None
     script = Script(answer(401))
     http = system(side, script)
     tokens = Tokens(HandClock())
-    http.authorise(tokens.keeper)
+    http.set_token_source(tokens.keeper)
     error = await error_of(http)
     assert isinstance(error, Transient)
     assert (error.code, error.arrived, len(script.asked), tokens.issued) == ("MM-SYS-TOKEN", False, 2, 2)
@@ -252,7 +255,7 @@ async def test_concurrent_token_rejections_renew_once(side) -> None:
     script = Script(lambda request: answer(401 if bearer(request) == "t1" else 200))
     http = system(side, script, in_flight=32)
     tokens = Tokens(HandClock())
-    http.authorise(tokens.keeper)
+    http.set_token_source(tokens.keeper)
     answers = await asyncio.gather(*(http.call(call()) for _ in range(30)))
     assert {outcome.status for outcome in answers} == {200}
     assert tokens.issued == 2
@@ -262,19 +265,19 @@ async def test_lost_token_response_is_not_lost_write(side) -> None:
     http = system(side, Script(answer()))
 
     async def lost() -> Grant:
-        raise error_mapping.lost(side, "x")
+        raise error_mapping.lost_response_error(side, "x")
 
     async def nothing(*_: bytes | None) -> None:
         return None
 
-    http.authorise(TokenKeeper(lost, nothing, nothing, HandClock()))
+    http.set_token_source(TokenManager(lost, nothing, nothing, HandClock()))
     error = await error_of(http)
     assert isinstance(error, Transient)
     assert not error.arrived
 
 
 async def test_breaker_pauses_a_dead_system(side) -> None:
-    clock, script = HandClock(), Script(NoAnswer("x", arrived=False))
+    clock, script = HandClock(), Script(NoResponse("x", arrived=False))
     http = system(side, script, clock, rules=BreakerRules())
     for _ in range(10):
         assert (await error_of(http)).code == "MM-SYS-UNREACHABLE"
@@ -286,7 +289,7 @@ async def test_breaker_pauses_a_dead_system(side) -> None:
 
 
 async def test_recovered_reads_let_writes_probe_immediately(side) -> None:
-    clock, script = HandClock(), Script(NoAnswer("x", arrived=False))
+    clock, script = HandClock(), Script(NoResponse("x", arrived=False))
     http = system(side, script, clock)
     for operation in ("read", "write"):
         for _ in range(10):
@@ -354,14 +357,14 @@ async def test_interactive_request_passes_when_sync_quota_is_exhausted(side) -> 
     for _ in range(3):
         await http.call(call())
     assert isinstance(await error_of(http, until=20), Transient)
-    with calling_for("interactive"):
+    with request_purpose("interactive"):
         await http.call(call())
 
 
 async def test_nothing_is_sent_after_caller_deadline(side) -> None:
     clock, script = HandClock(), Script(answer())
     http = system(side, script, clock)
-    with ending_by(clock.seconds + 5):
+    with request_deadline(clock.seconds + 5):
         await http.call(call(until=clock.seconds + 20))
         assert script.asked[0].timeout == 5
         clock.seconds += 6
@@ -377,7 +380,7 @@ async def test_retries_stay_within_budget_during_failures(side) -> None:
     for _ in range(300):
         clock.seconds += 0.05
         for purpose in ("sync", "retry"):
-            with calling_for(purpose):
+            with request_purpose(purpose):
                 before = len(script.asked)
                 # The request count distinguishes remote failures from local throttling.
                 with contextlib.suppress(Transient):
@@ -448,7 +451,7 @@ async def test_refused_connection_did_not_arrive() -> None:
     request = HttpRequest(
         method="PUT", url=f"http://127.0.0.1:{unused_port()}/x", headers={}, body=b"{}", timeout=5
     )
-    with pytest.raises(NoAnswer) as caught:
+    with pytest.raises(NoResponse) as caught:
         await transport(request)
     await transport.close()
     assert not caught.value.arrived
@@ -466,7 +469,7 @@ async def test_oversized_response_error_names_setting(monkeypatch: pytest.Monkey
     await aiohttp.web.TCPSite(runner, "127.0.0.1", port).start()
     transport, clock = AiohttpTransport(connections=1, connect=3), HandClock()
     gate = CallLimits(Side.EMIAS, clock, per_minute=10, in_flight=1)
-    http = Http(
+    http = HttpClient(
         Side.EMIAS, f"http://127.0.0.1:{port}", transport, gate, clock, shipped("emias").errors.complaint
     )
     with pytest.raises(Transient, match="reduce page_size") as caught:
@@ -491,7 +494,7 @@ async def test_only_a_body_has_a_content_type(body: bytes | None, shown: str | N
     await aiohttp.web.TCPSite(runner, "127.0.0.1", port).start()
     transport, clock = AiohttpTransport(connections=1, connect=3), HandClock()
     gate = CallLimits(Side.EMIAS, clock, per_minute=10, in_flight=1)
-    http = Http(
+    http = HttpClient(
         Side.EMIAS, f"http://127.0.0.1:{port}", transport, gate, clock, shipped("emias").errors.complaint
     )
     await http.call(call(method="POST", body=body))
@@ -523,7 +526,7 @@ async def test_request_on_dropped_keepalive_connection_is_not_repeated() -> None
         for m in ("GET", "PUT")
     ]
     await transport(requests[0])
-    with pytest.raises(NoAnswer) as caught:
+    with pytest.raises(NoResponse) as caught:
         await transport(requests[1])
     await transport.close()
     await runner.cleanup()
@@ -532,5 +535,7 @@ async def test_request_on_dropped_keepalive_connection_is_not_repeated() -> None
 
 
 def test_response_object_accepts_problem_json() -> None:
-    ok = Answer(Side.EMIAS, 200, {"Content-Type": "application/problem+json; charset=utf-8"}, b'{"a":1}')
+    ok = SystemResponse(
+        Side.EMIAS, 200, {"Content-Type": "application/problem+json; charset=utf-8"}, b'{"a":1}'
+    )
     assert ok.object() == {"a": 1}

@@ -25,11 +25,11 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
 from medmost.systems.clock import MachineClock
-from medmost.systems.gosuslugi.login import EsiaLogin, complain
-from medmost.systems.http.aiohttp_transport import AiohttpTransport, way_of
-from medmost.systems.http.client import Http
+from medmost.systems.gosuslugi.login import EsiaLogin, parse_esia_error
+from medmost.systems.http.aiohttp_transport import AiohttpTransport, connection_options
+from medmost.systems.http.client import HttpClient
 from medmost.systems.http.limits import CallLimits
-from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import make_signer
 from medmost_stand.credentials import ecdsa_pair
@@ -92,7 +92,7 @@ async def server(context: ssl.SSLContext | None) -> AsyncIterator[int]:
 
 
 async def asked(port: int, *, proxy: str = "", password: str = "", ca: str = "") -> int:
-    transport = AiohttpTransport(connections=1, connect=3, way=way_of(proxy, password, ca))
+    transport = AiohttpTransport(connections=1, connect=3, way=connection_options(proxy, password, ca))
     request = HttpRequest(method="GET", url=f"https://127.0.0.1:{port}/", headers={}, body=None, timeout=5)
     try:
         return (await transport(request)).status
@@ -102,7 +102,7 @@ async def asked(port: int, *, proxy: str = "", password: str = "", ca: str = "")
 
 async def test_unknown_issuer_is_reported_and_can_be_trusted(centre: Centre) -> None:
     async with server(centre.serving()) as port:
-        with pytest.raises(NoAnswer) as met:
+        with pytest.raises(NoResponse) as met:
             await asked(port)
         assert await asked(port, ca=str(centre.file)) == 200
     assert met.value.obstacle is not None
@@ -123,7 +123,7 @@ async def test_tls_problem_is_explained(
     centre: Centre, wrong: Callable[[Centre], ssl.SSLContext | None], said: str
 ) -> None:
     async with server(wrong(centre)) as port:
-        with pytest.raises(NoAnswer) as met:
+        with pytest.raises(NoResponse) as met:
             await asked(port, ca=str(centre.file))
     assert not met.value.arrived
     assert met.value.obstacle is not None
@@ -134,7 +134,7 @@ def test_invalid_ca_file_is_reported(tmp_path: Path) -> None:
     (tmp_path / "empty.pem").write_text("nothing")
     for file in ("empty.pem", "gone.pem"):
         with pytest.raises(Fatal, match=f"MM-SYS-CA.*{file}"):
-            way_of("", "", str(tmp_path / file))
+            connection_options("", "", str(tmp_path / file))
 
 
 # Proxies.
@@ -169,7 +169,7 @@ async def test_a_system_is_reached_through_a_proxy(centre: Centre) -> None:
     async with server(centre.serving()) as port, proxy("clinic:p@ss/слово", received) as way:
         address = f"http://clinic@127.0.0.1:{way}"
         assert await asked(port, proxy=address, password="p@ss/слово", ca=str(centre.file)) == 200
-        with pytest.raises(NoAnswer) as met:
+        with pytest.raises(NoResponse) as met:
             await asked(port, proxy=address, password="wrong", ca=str(centre.file))
     assert received == [f"127.0.0.1:{port}"] * 2
     assert not met.value.arrived
@@ -179,7 +179,7 @@ async def test_a_system_is_reached_through_a_proxy(centre: Centre) -> None:
 
 
 async def test_unreachable_proxy_is_distinguished_from_unreachable_system() -> None:
-    with pytest.raises(NoAnswer) as met:
+    with pytest.raises(NoResponse) as met:
         await asked(1, proxy="http://127.0.0.1:1")
     assert met.value.obstacle is not None
     assert "proxy is not responding" in met.value.obstacle.en
@@ -201,13 +201,13 @@ async def test_login_uses_pkce_if_enabled(pkce: bool) -> None:
     key, certificate = ecdsa_pair()
     clock = MachineClock()
     gate = CallLimits(Side.GOSUSLUGI, clock, per_minute=10, in_flight=1)
-    http = Http(
+    http = HttpClient(
         Side.GOSUSLUGI,
         "https://esia.example.org",
         Refuses(),
         gate,
         clock,
-        complain,
+        parse_esia_error,
         {"User-Agent": "clinic/1"},
     )
     settings = GosuslugiSettings(

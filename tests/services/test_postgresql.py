@@ -25,9 +25,9 @@ from medmost.domain.record import Pair, SideState
 from medmost.features.journal import checkpoints
 from medmost.features.journal.checkpoints import Checkpoint
 from medmost.features.keys import rotation
-from medmost.features.keys.rotation import By
+from medmost.features.keys.rotation import RotationAuthor
 from medmost.features.runs import store as runs
-from medmost.features.runs.progress import leading
+from medmost.features.runs.progress import hold_run_lease
 from medmost.features.runs.schemas import AuditNow, Migrate
 from medmost.features.state.to_postgresql import copy_to_postgresql
 from medmost.store import key_ring, leader, settings
@@ -172,7 +172,7 @@ async def test_claim_skips_locked_pairs(two: tuple[PostgresqlDatabase, Postgresq
 async def test_only_one_process_holds_a_lease(two: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
     for now in range(0, 1000, 100):
         takes = [
-            partial(leader.take_lease, name="poll", holder=database.writer, now=now, seconds=50.0)
+            partial(leader.acquire_lease, name="poll", holder=database.writer, now=now, seconds=50.0)
             for database in two
         ]
         tokens = await asyncio.gather(
@@ -199,12 +199,12 @@ async def test_migration_shares_the_rate_limit_with_workers(
     migrating, worker = idle_apps(two, Clock())
     stop = asyncio.Event()
     working = asyncio.create_task(worker.engine.leaders.keep(stop, delivers=True))
-    async with leading(migrating, "migration", Migrate()):
+    async with hold_run_lease(migrating, "migration", Migrate()):
         deadline = time.monotonic() + 30
         while migrating.engine.leaders.delivering != 2 and time.monotonic() < deadline:
             await asyncio.sleep(0.05)
         assert migrating.engine.leaders.delivering == 2
-    count = partial(leader.count_leases, beginning=leader.DELIVERS, now=time.time())
+    count = partial(leader.count_leases, beginning=leader.DELIVERY_LEASE_PREFIX, now=time.time())
     assert await two[0].read(count) == 1, "the worker gets the full rate limit back"
     stop.set()
     await working
@@ -218,12 +218,12 @@ async def test_run_is_marked_lost_after_its_process_exits(
 
     async def state_seen_by_second_process() -> str:
         """Start another audit in the second process and return the state of the first audit."""
-        async with leading(apps[1], "audit", audit):
+        async with hold_run_lease(apps[1], "audit", audit):
             (run,) = await two[1].read(lambda tx: runs.newest(tx, "audit"))
         return run.state
 
-    async with leading(apps[0], "audit", audit):
-        await two[0].write(lambda tx: runs.begin(tx, "audit", "", {}, clock.now()))
+    async with hold_run_lease(apps[0], "audit", audit):
+        await two[0].write(lambda tx: runs.start(tx, "audit", "", {}, clock.now()))
         assert await state_seen_by_second_process() == "running"
         clock.at += leader.LEASE_SECONDS + 1  # the first process stops renewing its lease
         assert await state_seen_by_second_process() == "lost"
@@ -558,13 +558,13 @@ async def test_imported_database_matches_the_original(tmp_path: Path, url: str) 
     assert await database.read(lambda tx: settings.setting(tx, "имя")) == "значение"
     assert await database.read(lambda tx: journal.verify(tx, CIPHER)) == []
     signed = Checkpoint(
-        statement=await database.read(lambda tx: checkpoints.state_heads(tx, CIPHER, 5.0, 1095)),
+        statement=await database.read(lambda tx: checkpoints.current_statement(tx, CIPHER, 5.0, 1095)),
         key="test",
         signature=b"signature",
     )
     await database.write(lambda tx: checkpoints.add(tx, signed))
     assert await database.read(checkpoints.last_times) == (5.0, 0.0)
-    assert await database.read(lambda tx: checkpoints.later(tx, 4.0)) == [signed]
+    assert await database.read(lambda tx: checkpoints.created_after(tx, 4.0)) == [signed]
     assert sorted(await database.read(lambda tx: pairs.by_ids(tx, CIPHER, [1, 2, 3]))) == [1, 2, 3]
     await database.write(lambda tx: events.add_event(tx, 2.0, "next"))
     assert [row[0] for row in await database.read(lambda tx: events.events_after(tx, 0))] == [1, 2]
@@ -620,11 +620,11 @@ async def test_other_process_follows_a_key_rotation(
 
     for database, cipher in zip(two, ciphers, strict=True):
         await database.write(partial(settings.check_key, cipher=cipher))
-        database.keys = key_ring.FollowedKeys(cipher)
+        database.keys = key_ring.CipherKeys(cipher)
     await two[0].write(partial(write, cipher=ciphers[0], id_=1))
-    by = By("officer", "main", 1.0)
+    by = RotationAuthor("officer", "main", 1.0)
     master_keys = [ciphers[0].outside, new]
-    await two[0].write(lambda tx: rotation.begin(tx, ciphers[0], ["policy"], master_keys, by))
+    await two[0].write(lambda tx: rotation.start_rotation(tx, ciphers[0], ["policy"], master_keys, by))
     await two[1].write(partial(write, cipher=ciphers[1], id_=2))
     await both_find(3)
     kid = ciphers[0].kid
@@ -640,7 +640,7 @@ async def test_other_process_follows_a_key_rotation(
 async def test_process_logs_that_it_waits_for_a_migration(url: str) -> None:
     """A migration of a large database is slow. After waiting, the process finds the schema up to date."""
     with psycopg.connect(url, autocommit=True) as migrating, psycopg.connect(url, autocommit=True) as blocked:
-        migrating.execute("SELECT pg_advisory_lock(%s)", (upgrade.TURN,))
+        migrating.execute("SELECT pg_advisory_lock(%s)", (upgrade.MIGRATION_LOCK,))
         migrating.execute("UPDATE alembic_version SET version_num = '0016'")
         with capture_logs() as lines:
             waiting = asyncio.create_task(asyncio.to_thread(upgrade.upgrade_server, blocked))
@@ -650,6 +650,6 @@ async def test_process_logs_that_it_waits_for_a_migration(url: str) -> None:
             assert "another process is migrating the database" in lines[0]["event"]
             assert not waiting.done()
             migrating.execute("UPDATE alembic_version SET version_num = %s", (upgrade.newest(),))
-            migrating.execute("SELECT pg_advisory_unlock(%s)", (upgrade.TURN,))
+            migrating.execute("SELECT pg_advisory_unlock(%s)", (upgrade.MIGRATION_LOCK,))
             await waiting
         assert upgrade.server_revision(blocked) == upgrade.newest()

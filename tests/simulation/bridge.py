@@ -32,7 +32,7 @@ from standardwebhooks import webhooks
 from medmost.app import TokenStore
 from medmost.bootstrap import LEASE_IN_DEADLINES
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.patient_key_file import PeopleFile
+from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Side, SideState
 from medmost.features.conflicts.schemas import ResolveConflict
@@ -42,7 +42,7 @@ from medmost.features.erasure.service import erase_person
 from medmost.features.mappings.drift import end_drift
 from medmost.features.mappings.schemas import EndDrift
 from medmost.mapping import load_mappings
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store import key_ring, settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import Clock
@@ -116,7 +116,7 @@ class SimDatabase(SqliteDatabase):
     def __init__(self, path: Path) -> None:
         super().__init__(path, Inline(writes=False))
         self._writer_thread = Inline(writes=True)
-        self.keys = key_ring.FollowedKeys(CIPHER)
+        self.keys = key_ring.CipherKeys(CIPHER)
         self.full = 0
 
     def _open(self) -> None:
@@ -163,7 +163,7 @@ class Process:
             Random(town.seed * 1000 + owner),
             deadline=town.plan.deadline, lease=town.plan.deadline * LEASE_IN_DEADLINES,
         )  # fmt: skip
-        self.bell = Doorbell()
+        self.bell = Wakeup()
         self.engine: Engine | None = None
         self.receivers: dict[str, Receiver] = {}
         self.main = self.begin(self._main())
@@ -413,7 +413,7 @@ class Process:
 
 def new_people_keys(folder: Path) -> None:
     """Gives patients keys of their own: one cipher serves all runs, and in this one nobody was erased yet."""
-    CIPHER.people, CIPHER.erased = PeopleFile.create(folder / "medmost.people"), frozenset()
+    CIPHER.people, CIPHER.erased = PatientKeyFile.create(folder / "medmost.people"), frozenset()
     CIPHER.take(CIPHER.keys, 0)
 
 
@@ -515,7 +515,7 @@ def dump(database: SimDatabase) -> dict[str, Any]:
             "rows": tx.execute(_ROWS).fetchall(),
             "conflicts": [(one.id, one.pair, one.field, one.state, one.gosuslugi,
             one.emias) for one in listed],
-            "books": counters.books(tx),
+            "books": counters.totals(tx),
             "journal": journal.verify(tx, CIPHER),
             "told": {pair: words[-1] for pair, words in told.items()},
             "met": _met(told),

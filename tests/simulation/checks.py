@@ -220,7 +220,7 @@ def _born_once(world: World, rows: dict[int, PairRow]) -> list[str]:
 def _books(world: World) -> list[str]:
     """Everything detected is in exactly one account of what became of it."""
     sums: Counter[str] = Counter()
-    for (system, kind, account), count in world.database.look(counters.books).items():
+    for (system, kind, account), count in world.database.look(counters.totals).items():
         if account == "detected":
             sums[f"{system} {kind}"] += count
         elif account not in ("delivered", "refusals"):

@@ -20,7 +20,7 @@ from medmost.features.citizen import history
 from medmost.features.citizen.policies import choices_of
 from medmost.features.links.create import LinkRequest, open_link
 from medmost.features.links.matching import person_of_holder
-from medmost.systems.gosuslugi.policy_holders import Holder, Policy
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from simulation.bridge import Process
 from simulation.identity_oracle import IdentityLog, TruePerson
 from simulation.model import EPOCH, Doc
@@ -35,9 +35,9 @@ TURNS_EIGHTEEN, NEWBORN = "2008-11-19", "2026-11-01"
 _CARD = {"phone": "79100000000", "email": "a@example.ru", "insurer_name": "СМО", "clinic_oid": "1.2.3"}
 
 
-def holder_of(person: TruePerson) -> Holder:
+def holder_of(person: TruePerson) -> EsiaPolicyHolder:
     """Return the person as ESIA describes them."""
-    return Holder(
+    return EsiaPolicyHolder(
         oid=person.account, child=False, birth_date=person.birth_date, last_name=person.last_name,
         first_name=person.first_name, patronymic=None, snils=person.snils, sex="female",
         policies=(Policy(number=person.esia_number, verified=True),),

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
-from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from simulation.manners import Manners, Part
 from simulation.model import EPOCH, Portal, parts
 
@@ -62,13 +62,13 @@ class Wire:
         out, back = town.travel(), town.travel()
         if fault == "slow":
             out, back = out + town.rng.random() * 15, back + town.rng.random() * 15
-        future: asyncio.Future[Reply | NoAnswer] = loop.create_future()
+        future: asyncio.Future[Reply | NoResponse] = loop.create_future()
         if fault == "no connection":
-            loop.soon(min(3.0, request.timeout), settle, future, NoAnswer("no connection", arrived=False))
+            loop.soon(min(3.0, request.timeout), settle, future, NoResponse("no connection", arrived=False))
         elif fault == "request lost":
-            loop.soon(out, settle, future, NoAnswer("reset", arrived=True))
+            loop.soon(out, settle, future, NoResponse("reset", arrived=True))
         elif fault == "arrives after the loss":
-            loop.soon(out, settle, future, NoAnswer("reset", arrived=True))
+            loop.soon(out, settle, future, NoResponse("reset", arrived=True))
             loop.soon(
                 out + town.rng.random() * min(15.0, request.timeout - out),
                 self._arrive,
@@ -80,7 +80,7 @@ class Wire:
         elif fault == "never answered" or out + back >= request.timeout:
             if fault != "never answered" or town.rng.random() < 0.7:
                 loop.soon(min(out, request.timeout * 0.99), self._arrive, None, request, None, 0.0)
-            loop.soon(request.timeout, settle, future, NoAnswer("timeout", arrived=True))
+            loop.soon(request.timeout, settle, future, NoResponse("timeout", arrived=True))
         else:
             loop.soon(out, self._arrive, future, request, fault, back)
         if town.dies(self.owner, f"after sending {call}"):
@@ -89,7 +89,7 @@ class Wire:
         if town.dies(self.owner, f"at the answer to {call}"):
             await loop.create_future()
         self.manners.end(parts)
-        if isinstance(reply, NoAnswer):
+        if isinstance(reply, NoResponse):
             raise reply
         status, headers, body = reply
         self.manners.hears(loop.now, kind, line, status, headers)
@@ -113,7 +113,7 @@ class Wire:
             reply = self._spoilt(reply, fault, request)
         if future is None:
             return
-        answer: Reply | NoAnswer = NoAnswer("reset", arrived=True) if fault == "answer lost" else reply
+        answer: Reply | NoResponse = NoResponse("reset", arrived=True) if fault == "answer lost" else reply
         self.loop.soon(back, settle, future, answer)
 
     def _instead(self, request: HttpRequest, fault: str | None) -> Reply | None:

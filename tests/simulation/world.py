@@ -27,7 +27,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.features.conflicts.schemas import ResolveConflict
 from medmost.features.conflicts.service import resolve_conflict
 from medmost.mapping import load_mappings
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import Clock
 from medmost.store.controls import stages
@@ -162,7 +162,7 @@ class World:
         return self.folder / "history.sqlite"
 
     def _start(self) -> None:
-        self.bell = Doorbell()
+        self.bell = Wakeup()
         self.database = InlineDatabase(self.path)
         self.pollers = {
             side: SteppedPoller(self.context, self.database, self.portals[side], self.bell) for side in BOTH

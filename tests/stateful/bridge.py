@@ -18,7 +18,7 @@ from medmost.dispatch import operate
 from medmost.domain.errors import Fatal, MedmostError, Transient
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.mapping import load_mappings
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import Clock
 from medmost.store.controls import stages
@@ -91,7 +91,7 @@ class Bridge:
     def starts(self) -> None:
         self.database = self.run(SqliteDatabase(self.path, Inline()).open())
         self.do(deliveries.release_in_flight)
-        self.engine = Engine(self.context, self.database, dict(self.systems), Doorbell(), PollInterval())
+        self.engine = Engine(self.context, self.database, dict(self.systems), Wakeup(), PollInterval())
         self.engine.running = True  # stops commands from delivering, so the test controls it
         self.app = SimpleNamespace(
             database=self.database,
@@ -236,7 +236,7 @@ class Bridge:
         )
         found += [f"{kind} {ref} at {side} belongs to {n} pairs" for kind, side, ref, n in tx.execute(bound)]
         sums: Counter[str] = Counter()
-        for (system, kind, account), count in counters.books(tx).items():
+        for (system, kind, account), count in counters.totals(tx).items():
             if account == "detected":
                 sums[f"{system} {kind}"] += count
             elif account not in ("delivered", "refusals"):

@@ -375,7 +375,7 @@ class AnythingHappens(RuleBasedStateMachine):
         )
         WORK["refused"] += sum(
             count
-            for (_, _, account), count in self.bridge.look(counters.books).items()
+            for (_, _, account), count in self.bridge.look(counters.totals).items()
             if account == "refusals"
         )
         WORK["levels"] += sum(

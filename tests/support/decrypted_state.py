@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.patient_key_file import PeopleFile
+from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.errors import Fatal
 from medmost.features.keys import reencrypt
 from medmost.store import erasure, key_ring, settings
@@ -29,9 +29,9 @@ def opened_bodies(path: Path, people: Path, master: bytes) -> bytes:
     cipher, bodies = Cipher(master), list[bytes]()
     with TemporaryDirectory() as folder, closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as base:
         # a copy of it: opening a state destroys the keys of those whom it knows as erased
-        cipher.people = PeopleFile.read(Path(shutil.copy(people, folder)))
+        cipher.people = PatientKeyFile.read(Path(shutil.copy(people, folder)))
         if settings.setting(base, key_ring.KID) == key_ring.IN_RING:
-            key_ring.follow(base, cipher)
+            key_ring.refresh_keys(base, cipher)
         for table in reencrypt.TABLES:
             columns = ", ".join((table.patient, *table.named_by, *table.bodies))
             for patient, *values in base.execute(f"SELECT {columns} FROM {table.table}"):  # noqa: S608
@@ -82,7 +82,7 @@ def _erase_one(
 ) -> KnownPeople | None:
     """Returns what is known of the person by; None where this key does not open the state."""
     cipher = Cipher(master)
-    cipher.people = PeopleFile.read(keys)
+    cipher.people = PatientKeyFile.read(keys)
     with closing(sqlite3.connect(path, isolation_level=None)) as base:
         try:
             settings.check_key(base, cipher)
@@ -92,6 +92,6 @@ def _erase_one(
             group = patients.group(base, links.patient_index(cipher, str(one["policy_number"])))
             if erasure.pairs_of(base, group):
                 erasure.erase(base, cipher, group, "test", 0.0, "test")
-                key_ring.follow(base, cipher)
+                key_ring.refresh_keys(base, cipher)
                 return KnownPeople([{name: one.get(name) for name in ("policy_number", "snils")}])
     return None

@@ -1,7 +1,7 @@
 """What systems really show in a field of each sort:
 usual, unusual and broken wire values, by class, from a seed.
 
-`CLASSES` tells what was drawn by looking at the value itself, so that a class nobody drew is noticed.
+`CATEGORIES` tells what was drawn by looking at the value itself, so that a class nobody drew is noticed.
 """
 
 from __future__ import annotations

@@ -23,16 +23,16 @@ from joserfc.jwk import KeySet
 from medmost.config.settings import OpenId
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError, Refused, Transient
-from medmost.systems.http.aiohttp_transport import way_of
-from medmost.systems.http.network_errors import Obstacle, obstacle
+from medmost.systems.http.aiohttp_transport import connection_options
+from medmost.systems.http.network_errors import ConnectionProblem, diagnose_connection
 
 log = structlog.get_logger("medmost.console")
 ALGORITHMS: Final = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"]
 """Accepted algorithms. All are asymmetric, because any holder of a shared secret could forge a token."""
 PATIENCE: Final = 10.0
-KNOWN_FOR: Final = 3600.0  # seconds to cache the provider's metadata
-TRY_FOR: Final = 600.0  # maximum duration of a sign-in, in seconds
-LEEWAY: Final = 60
+METADATA_TTL_SECONDS: Final = 3600.0  # seconds to cache the provider's metadata
+ATTEMPT_TTL_SECONDS: Final = 600.0  # maximum duration of a sign-in, in seconds
+LEEWAY_SECONDS: Final = 60
 _REQUIRED_METADATA: Final = ("authorization_endpoint", "token_endpoint", "jwks_uri")
 """Fields that the provider's metadata must contain."""
 
@@ -124,7 +124,7 @@ class Provider:
             attempt = None
         if attempt is None or not secrets.compare_digest(attempt.state.encode(), state.encode()):
             raise _expired()
-        if self._now() - attempt.at > TRY_FOR:
+        if self._now() - attempt.at > ATTEMPT_TTL_SECONDS:
             raise _expired()
         return attempt
 
@@ -182,7 +182,9 @@ class Provider:
                 if fresh:
                     await self._get_metadata(fresh=True)
                 claims = _signed_claims(token, self._keys or KeySet([]))
-                jwt.JWTClaimsRegistry(now=int(self._now()), leeway=LEEWAY, **expected).validate(claims)
+                jwt.JWTClaimsRegistry(now=int(self._now()), leeway=LEEWAY_SECONDS, **expected).validate(
+                    claims
+                )
                 if claims.get("azp", settings.client_id) != settings.client_id:
                     break
                 return claims
@@ -207,8 +209,10 @@ class Provider:
                 raise _unavailable("issuer mismatch")
             if missing := [name for name in _REQUIRED_METADATA if not isinstance(metadata.get(name), str)]:
                 raise _unavailable(f"metadata is missing {missing[0]}")
-            self._keys = readable_keys((await self._request("GET", str(metadata["jwks_uri"]))).get("keys"))
-            self._metadata, self._metadata_expires_at = metadata, self._now() + KNOWN_FOR
+            self._keys = parse_signing_keys(
+                (await self._request("GET", str(metadata["jwks_uri"]))).get("keys")
+            )
+            self._metadata, self._metadata_expires_at = metadata, self._now() + METADATA_TTL_SECONDS
         return self._metadata
 
     async def _request(
@@ -220,7 +224,7 @@ class Provider:
     ) -> dict[str, Any]:
         timeout = aiohttp.ClientTimeout(total=PATIENCE)
         settings = self._settings
-        route = way_of(settings.proxy, settings.proxy_password, settings.ca)
+        route = connection_options(settings.proxy, settings.proxy_password, settings.ca)
         try:
             async with (
                 aiohttp.ClientSession(
@@ -247,7 +251,7 @@ class Provider:
                     raise _unavailable(f"unexpected response, HTTP {response.status}")
                 return body
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
-            raise _unavailable(type(error).__name__, obstacle(error, "openid.issuer")) from error
+            raise _unavailable(type(error).__name__, diagnose_connection(error, "openid.issuer")) from error
 
 
 def _signed_claims(token: str, keys: KeySet) -> dict[str, Any]:
@@ -268,7 +272,7 @@ def _signed_claims(token: str, keys: KeySet) -> dict[str, Any]:
     raise error
 
 
-def readable_keys(keys: Any) -> KeySet:
+def parse_signing_keys(keys: Any) -> KeySet:
     """Parse the provider's keys and ignore the unsupported ones, as RFC 7517 §5 recommends.
 
     Raises:
@@ -297,7 +301,7 @@ def _expired() -> Refused:
     )
 
 
-def _unavailable(reason: str, cause: Obstacle | None = None) -> Transient:
+def _unavailable(reason: str, cause: ConnectionProblem | None = None) -> Transient:
     """Log a provider failure and return the error to raise. `cause` is the network problem, if known."""
     ru = "поставщик входа не отвечает как должен" if cause is None else f"поставщик входа: {cause.ru}"
     en = "the OpenID provider is unavailable" if cause is None else f"the OpenID provider: {cause.en}"

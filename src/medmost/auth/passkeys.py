@@ -28,7 +28,7 @@ from medmost.auth.second_factor import Passkey
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError
 
-VALID: Final = 300.0
+CHALLENGE_TTL_SECONDS: Final = 300.0
 """Lifetime of a challenge, in seconds."""
 _VERIFICATION: Final = UserVerificationRequirement.PREFERRED
 
@@ -54,7 +54,7 @@ class Passkeys:
             verify_top_origin=reject_cross_origin,
         )
 
-    def ask_to_sign(self) -> dict[str, Any]:
+    def authentication_options(self) -> dict[str, Any]:
         """Return the browser's options for authenticating with a passkey.
 
         The options list no credentials, so they do not reveal which users have a passkey.
@@ -64,7 +64,7 @@ class Passkeys:
         )
         return dict(options)
 
-    def ask_for_new(self, name: str, existing: Sequence[Passkey]) -> dict[str, Any]:
+    def registration_options(self, name: str, existing: Sequence[Passkey]) -> dict[str, Any]:
         """Return the browser's options for creating a passkey for the account `name`."""
         options, _ = self._server.register_begin(
             PublicKeyCredentialUserEntity(
@@ -123,7 +123,7 @@ class Passkeys:
             )
         except (MedmostError, struct.error) as error:
             raise ValueError("unknown challenge") from error
-        if not 0 <= self._now() - issued_at <= VALID:
+        if not 0 <= self._now() - issued_at <= CHALLENGE_TTL_SECONDS:
             raise ValueError("challenge expired")
         return {"challenge": client_data["challenge"], "user_verification": _VERIFICATION}, issued_at
 

@@ -11,9 +11,9 @@ from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 
 from medmost.domain.errors import Fatal
 
-LEAST: Final = 10
+MIN_LENGTH: Final = 10
 MOST: Final = 200  # longer passwords only waste CPU time
-WORDS: Final = (
+COMMON_WORDS: Final = (
     "medmost",
     "gosuslugi",
     "emias",
@@ -47,11 +47,11 @@ async def check_strength(password: str, *user_inputs: str) -> str:
     Raises:
         Fatal MM-USER-PASSWORD: The password is too short, too long or easy to guess.
     """
-    if not LEAST <= len(password) <= MOST:
+    if not MIN_LENGTH <= len(password) <= MOST:
         raise Fatal(
             "MM-USER-PASSWORD",
-            f"Пароль — от {LEAST} до {MOST} знаков",
-            f"a password must have {LEAST} to {MOST} characters",
+            f"Пароль — от {MIN_LENGTH} до {MOST} знаков",
+            f"a password must have {MIN_LENGTH} to {MOST} characters",
         )
     if await asyncio.to_thread(_is_guessable, password, user_inputs):
         raise Fatal(
@@ -68,12 +68,12 @@ def _is_guessable(password: str, user_inputs: tuple[str, ...]) -> bool:
     prefix = password[:_MAX_SCORED_CHARS]
     latin_layout = prefix.lower().translate(_RUSSIAN_TO_LATIN_LAYOUT)
     return any(
-        zxcvbn(text, user_inputs=[*WORDS, *user_inputs])["score"] < _MIN_SCORE
+        zxcvbn(text, user_inputs=[*COMMON_WORDS, *user_inputs])["score"] < _MIN_SCORE
         for text in {prefix, latin_layout}
     )
 
 
-async def hashed(password: str) -> str:
+async def hash_password(password: str) -> str:
     """Hash a password with a random salt and return the hash in PHC format."""
     return await asyncio.to_thread(
         lambda: Argon2id(

@@ -15,9 +15,9 @@ import msgspec
 from cryptography.hazmat.primitives.hashes import SHA1
 from cryptography.hazmat.primitives.twofactor.totp import TOTP
 
-STEP: Final = 30
+STEP_SECONDS: Final = 30
 """TOTP time step, in seconds. The previous code is also valid, because typing takes time (RFC 6238 §5.2)."""
-SPARE: Final = 8
+RECOVERY_CODE_COUNT: Final = 8
 _SECRET_BYTES: Final = 20  # as RFC 4226 recommends
 _RECOVERY_CODE_BYTES: Final = 15  # 120 random bits, so an unsalted digest is sufficient
 
@@ -52,9 +52,9 @@ class SecondFactor(msgspec.Struct, frozen=True, kw_only=True):
     def after(self, code: str, now: float) -> SecondFactor | None:
         """Return a copy with `code` marked as used, or None if the code is invalid or was already used."""
         normalized = re.sub(r"[\s-]", "", code).upper().encode()
-        for step in (int(now) // STEP, int(now) // STEP - 1) if self.secret else ():
+        for step in (int(now) // STEP_SECONDS, int(now) // STEP_SECONDS - 1) if self.secret else ():
             if step > self.step and secrets.compare_digest(
-                _totp(self.secret).generate(step * STEP), normalized
+                _totp(self.secret).generate(step * STEP_SECONDS), normalized
             ):
                 return msgspec.structs.replace(self, step=step)
         digest = hashlib.sha256(normalized).digest()
@@ -67,7 +67,7 @@ def new_secret() -> str:
     return base64.b32encode(secrets.token_bytes(_SECRET_BYTES)).decode()
 
 
-def begin(secret: str, code: str, now: float) -> tuple[SecondFactor, list[str]] | None:
+def enroll_totp(secret: str, code: str, now: float) -> tuple[SecondFactor, list[str]] | None:
     """Create a factor from `secret` and return it with its recovery codes in plaintext.
 
     The plaintext codes are available only this once. Return None if `secret` is malformed or `code` was not
@@ -80,21 +80,24 @@ def begin(secret: str, code: str, now: float) -> tuple[SecondFactor, list[str]] 
     factor = SecondFactor(secret=key).after(code, now) if len(key) == _SECRET_BYTES else None
     if factor is None:
         return None
-    return with_spare(factor)
+    return with_recovery_codes(factor)
 
 
-def with_spare(factor: SecondFactor) -> tuple[SecondFactor, list[str]]:
+def with_recovery_codes(factor: SecondFactor) -> tuple[SecondFactor, list[str]]:
     """Generate new recovery codes and return the updated factor and the codes in plaintext."""
-    codes = [base64.b32encode(secrets.token_bytes(_RECOVERY_CODE_BYTES)).decode() for _ in range(SPARE)]
+    codes = [
+        base64.b32encode(secrets.token_bytes(_RECOVERY_CODE_BYTES)).decode()
+        for _ in range(RECOVERY_CODE_COUNT)
+    ]
     digests = tuple(hashlib.sha256(code.encode()).digest() for code in codes)
     formatted = ["-".join(re.findall("....", code)) for code in codes]
     return msgspec.structs.replace(factor, spare=digests), formatted
 
 
-def address(secret: str, name: str) -> str:
+def provisioning_uri(secret: str, name: str) -> str:
     """Return the `otpauth:` URI that configures an authenticator app on the same device."""
     return _totp(base64.b32decode(secret)).get_provisioning_uri(name, "medmost")
 
 
 def _totp(secret: bytes) -> TOTP:
-    return TOTP(secret, 6, SHA1(), STEP)  # noqa: S303  # the algorithm that all authenticator apps support
+    return TOTP(secret, 6, SHA1(), STEP_SECONDS)  # noqa: S303  # the algorithm that all authenticator apps support

@@ -18,8 +18,8 @@ from medmost.auth.oidc import ProviderUser
 from medmost.auth.passkeys import Passkeys
 from medmost.auth.roles import Role, SignedInUser
 from medmost.auth.second_factor import SecondFactor
-from medmost.auth.throttle import Guesses
-from medmost.auth.view_limits import Readings
+from medmost.auth.throttle import AttemptThrottle
+from medmost.auth.view_limits import RecordViewLimiter
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal, Refused
 from medmost.logging import mask
@@ -28,15 +28,15 @@ from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 
 log = structlog.get_logger("medmost.console")
-IDLE: Final = 30 * 60.0
+IDLE_TIMEOUT_SECONDS: Final = 30 * 60.0
 """Idle timeout of a session, in seconds. Automatic page refreshes do not count as activity."""
-ABSOLUTE: Final = 10 * 3600.0
+MAX_SESSION_SECONDS: Final = 10 * 3600.0
 """Maximum lifetime of a session, in seconds. It covers one work shift."""
-TOUCHED: Final = 60.0  # the time of the last request is updated at most once a minute
-FRESH: Final = 10 * 60.0
+TOUCH_INTERVAL_SECONDS: Final = 60.0  # the time of the last request is updated at most once a minute
+REAUTH_AFTER_SECONDS: Final = 10 * 60.0
 """Seconds after which a sensitive action (bulk changes, users, stages) requires reauthentication."""
-MOST_NAMES: Final = 10_000
-MOST_AT_ONCE: Final = 4
+MAX_NAME_SUFFIX: Final = 10_000
+MAX_CONCURRENT_HASHES: Final = 4
 """Maximum number of concurrent password verifications. Each one uses 19 MiB and a CPU core."""
 
 
@@ -47,7 +47,7 @@ class Auth:
         secure: Whether the console is served over HTTPS.
         address: The console's public URL.
         with_code: Roles that require a second factor.
-        most_cards: Number of records that a user may view per hour without a reason. See `Readings`.
+        most_cards: Number of records that a user may view per hour without a reason. See `RecordViewLimiter`.
         alarm: Callback to run when a user exceeds that limit.
     """
 
@@ -66,11 +66,11 @@ class Auth:
     ) -> None:
         self._database, self._now, self._writer = database, now, writer
         self._cipher, self._second_factor_roles = cipher, frozenset(with_code)
-        self._view_limiter, self._on_view_limit = Readings(most_cards, now), alarm
+        self._view_limiter, self._on_view_limit = RecordViewLimiter(most_cards, now), alarm
         self.secure = secure
         self.passkeys = Passkeys(cipher, now, address)
-        self._throttle = Guesses(now)
-        self._hash_slots = asyncio.Semaphore(MOST_AT_ONCE)
+        self._throttle = AttemptThrottle(now)
+        self._hash_slots = asyncio.Semaphore(MAX_CONCURRENT_HASHES)
 
     @property
     def cookie(self) -> str:
@@ -105,7 +105,7 @@ class Auth:
         self._throttle.right(name, address)
         return await self._create_session(name, self._now())
 
-    async def welcome(self, provider_user: ProviderUser) -> str:
+    async def sign_in_with_provider(self, provider_user: ProviderUser) -> str:
         """Sign in a user authenticated by the OpenID provider and return the token of a new session.
 
         The account's role is updated from the groups that the provider currently reports.
@@ -134,7 +134,9 @@ class Auth:
             )
         return await self._create_session(name, now, by="openid")
 
-    async def prove(self, user: SignedInUser, password: str, address: str = "", code: str = "") -> bool:
+    async def reauthenticate(
+        self, user: SignedInUser, password: str, address: str = "", code: str = ""
+    ) -> bool:
         """Reauthenticate a signed-in user and return whether the credentials are valid.
 
         Raises:
@@ -149,13 +151,14 @@ class Auth:
         if account is None or not password_matches or not await self._consume_second_factor(account, code):
             self._throttle.wrong(user.name, address)
             return False
-        await self._database.write(lambda tx: accounts.prove(tx, user.digest, self._now()))
+        await self._database.write(lambda tx: accounts.mark_reauthenticated(tx, user.digest, self._now()))
         return True
 
-    async def proved(self, user: SignedInUser, provider_user: ProviderUser) -> bool:
+    async def reauthenticate_with_provider(self, user: SignedInUser, provider_user: ProviderUser) -> bool:
         """Reauthenticate a signed-in user through the OpenID provider.
 
-        Return False unless the provider authenticated the same user within the last `FRESH` seconds.
+        Return False unless the provider authenticated the same user within the last `REAUTH_AFTER_SECONDS`
+        seconds.
         """
         account = await self._database.read(lambda tx: accounts.by_subject(tx, provider_user.subject))
         authenticated_at = provider_user.proved_at
@@ -163,10 +166,12 @@ class Auth:
             account is None
             or account.name != user.name
             or authenticated_at is None
-            or self._now() - authenticated_at > FRESH
+            or self._now() - authenticated_at > REAUTH_AFTER_SECONDS
         ):
             return False
-        await self._database.write(lambda tx: accounts.prove(tx, user.digest, authenticated_at))
+        await self._database.write(
+            lambda tx: accounts.mark_reauthenticated(tx, user.digest, authenticated_at)
+        )
         return True
 
     def _sync_provider_account(self, tx: Transaction, provider_user: ProviderUser) -> str | None:
@@ -212,8 +217,8 @@ class Auth:
         )
 
         def store_session(tx: Transaction) -> None:
-            accounts.forget_sessions(tx, now - ABSOLUTE, now - IDLE)
-            accounts.begin_session(tx, session)
+            accounts.delete_expired_sessions(tx, now - MAX_SESSION_SECONDS, now - IDLE_TIMEOUT_SECONDS)
+            accounts.create_session(tx, session)
             self._write_journal(tx, "sign-in", name, **details)
 
         await self._database.write(store_session)
@@ -229,11 +234,11 @@ class Auth:
         if row is None:
             return None
         session, account = row
-        if now - session.created_at > ABSOLUTE or now - session.seen_at > IDLE:
+        if now - session.created_at > MAX_SESSION_SECONDS or now - session.seen_at > IDLE_TIMEOUT_SECONDS:
             return None
-        if person and now - session.seen_at > TOUCHED:
+        if person and now - session.seen_at > TOUCH_INTERVAL_SECONDS:
             await self._database.write(lambda tx: accounts.touch(tx, digest, now))
-        fresh = session.proved_at is not None and now - session.proved_at <= FRESH
+        fresh = session.proved_at is not None and now - session.proved_at <= REAUTH_AFTER_SECONDS
         return SignedInUser(
             name=account.name,
             role=Role(account.role),
@@ -277,7 +282,7 @@ class Auth:
     def _encrypt_factor(self, name: str, factor: SecondFactor) -> bytes:
         return self._cipher.seal("account", name, None, msgspec.json.encode(factor))
 
-    async def ask_for_codes(self, user: SignedInUser, secret: str, code: str) -> list[str]:
+    async def enable_totp(self, user: SignedInUser, secret: str, code: str) -> list[str]:
         """Enable one-time codes from `secret` for the account and end its other sessions.
 
         Returns:
@@ -286,7 +291,7 @@ class Auth:
         Raises:
             Fatal MM-USER-CODE: `code` was not generated from `secret`.
         """
-        enrollment = second_factor.begin(secret, code, self._now())
+        enrollment = second_factor.enroll_totp(secret, code, self._now())
         if enrollment is None:
             raise Fatal(
                 "MM-USER-CODE",
@@ -295,7 +300,7 @@ class Auth:
                 "and check the phone's clock",
             )
         factor, recovery_codes = enrollment
-        current = await self.factor_of(user)
+        current = await self.get_second_factor(user)
         factor = msgspec.structs.replace(factor, passkeys=current.passkeys)
         await self._save_factor(user, factor, "user.code")
         return recovery_codes
@@ -309,7 +314,7 @@ class Auth:
         Raises:
             Fatal MM-USER-PASSKEY: The browser's response does not contain a valid new passkey.
         """
-        current, recovery_codes = await self.factor_of(user), list[str]()
+        current, recovery_codes = await self.get_second_factor(user), list[str]()
         passkey = self.passkeys.new(response, name)
         if passkey is None:
             raise Fatal(
@@ -319,7 +324,7 @@ class Auth:
             )
         factor = msgspec.structs.replace(current, passkeys=(*current.passkeys, passkey))
         if current == SecondFactor():
-            factor, recovery_codes = second_factor.with_spare(factor)
+            factor, recovery_codes = second_factor.with_recovery_codes(factor)
         await self._save_factor(user, factor, "user.passkey")
         return recovery_codes
 
@@ -328,12 +333,12 @@ class Auth:
 
         Removing the last passkey disables the second factor, unless an authenticator app is configured.
         """
-        current = await self.factor_of(user)
+        current = await self.get_second_factor(user)
         remaining = tuple(passkey for position, passkey in enumerate(current.passkeys) if position != index)
         factor = msgspec.structs.replace(current, passkeys=remaining) if remaining or current.secret else None
         await self._save_factor(user, factor, "user.forget-passkey")
 
-    async def factor_of(self, user: SignedInUser) -> SecondFactor:
+    async def get_second_factor(self, user: SignedInUser) -> SecondFactor:
         """Return the user's second factor, or an empty one if none is configured."""
         account = await self._database.read(lambda tx: accounts.by_name(tx, user.name))
         return self._decrypt_factor(account) or SecondFactor()
@@ -354,7 +359,7 @@ class Auth:
         Raises:
             Fatal MM-USER-PASSWORD: The password is too weak.
         """
-        password_hash = await passwords.hashed(await passwords.check_strength(password, user.name))
+        password_hash = await passwords.hash_password(await passwords.check_strength(password, user.name))
 
         def save(tx: Transaction) -> None:
             accounts.set_password(tx, user.name, password_hash)
@@ -363,11 +368,11 @@ class Auth:
         await self._database.write(save)
         return await self._create_session(user.name, self._now())
 
-    async def end_others(self, user: SignedInUser) -> None:
+    async def end_other_sessions(self, user: SignedInUser) -> None:
         """End all of the user's sessions except the current one."""
         await self._database.write(lambda tx: accounts.end_sessions(tx, user.name, but=user.digest))
 
-    async def open_card(self, user: SignedInUser, record: str, *, by_program: bool) -> None:
+    async def count_record_view(self, user: SignedInUser, record: str, *, by_program: bool) -> None:
         """Count a record view against the user's hourly limit.
 
         An API client that exceeds the limit is reported but not blocked, because it cannot give a reason.
@@ -377,7 +382,7 @@ class Auth:
         """
         if self._view_limiter.allows(user.name, record):
             return
-        if self._view_limiter.is_news(user.name):
+        if self._view_limiter.should_alert(user.name):
             await self._database.write(lambda tx: self._write_journal(tx, "cards.many", user.name))
             if self._on_view_limit is not None:
                 await self._on_view_limit()
@@ -389,7 +394,7 @@ class Auth:
             "an unusual number of records was opened in the last hour: give a reason at /own/reading",
         )
 
-    async def explain_reading(self, user: SignedInUser, reason: str) -> None:
+    async def record_view_reason(self, user: SignedInUser, reason: str) -> None:
         """Record the user's reason in the journal and lift the view limit for one hour."""
         masked_reason = mask(reason.strip()[:500])
         await self._database.write(
@@ -415,7 +420,7 @@ def _candidate_names(preferred: str) -> Iterator[str]:
         or "person"
     )
     yield base
-    yield from (f"{base}.{number}" for number in range(2, MOST_NAMES))
+    yield from (f"{base}.{number}" for number in range(2, MAX_NAME_SUFFIX))
 
 
 def _digest(token: str) -> bytes:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from medmost.store.rows import insert, insert_once, rows_of
+from medmost.store.rows import insert, insert_once, select_rows
 from medmost.store.transaction import Transaction
 
 
@@ -52,16 +52,16 @@ def add(tx: Transaction, account: Account) -> bool:
 
 
 def by_name(tx: Transaction, name: str) -> Account | None:
-    return next(iter(rows_of(tx, Account, "account", "WHERE name = ?", (name,))), None)
+    return next(iter(select_rows(tx, Account, "account", "WHERE name = ?", (name,))), None)
 
 
 def by_subject(tx: Transaction, subject: str) -> Account | None:
     """Return the account with this OpenID subject, regardless of its current name."""
-    return next(iter(rows_of(tx, Account, "account", "WHERE subject = ?", (subject,))), None)
+    return next(iter(select_rows(tx, Account, "account", "WHERE subject = ?", (subject,))), None)
 
 
 def listed(tx: Transaction) -> list[Account]:
-    return rows_of(tx, Account, "account", "ORDER BY name")
+    return select_rows(tx, Account, "account", "ORDER BY name")
 
 
 def set_password(tx: Transaction, name: str, password: str) -> bool:
@@ -100,13 +100,13 @@ def disable(tx: Transaction, name: str, at: float | None) -> bool:
     return updated
 
 
-def begin_session(tx: Transaction, session: Session) -> None:
+def create_session(tx: Transaction, session: Session) -> None:
     insert(tx, "console_session", **msgspec.structs.asdict(session))
 
 
 def session(tx: Transaction, digest: bytes) -> tuple[Session, Account] | None:
     """Return a session and its account, or None if either is missing or the account is disabled."""
-    stored = next(iter(rows_of(tx, Session, "console_session", "WHERE digest = ?", (digest,))), None)
+    stored = next(iter(select_rows(tx, Session, "console_session", "WHERE digest = ?", (digest,))), None)
     if stored is None:
         return None
     account = by_name(tx, stored.name)
@@ -117,7 +117,7 @@ def touch(tx: Transaction, digest: bytes, at: float) -> None:
     tx.execute("UPDATE console_session SET seen_at = ? WHERE digest = ?", (at, digest))
 
 
-def prove(tx: Transaction, digest: bytes, at: float) -> None:
+def mark_reauthenticated(tx: Transaction, digest: bytes, at: float) -> None:
     tx.execute("UPDATE console_session SET proved_at = ? WHERE digest = ?", (at, digest))
 
 
@@ -130,7 +130,7 @@ def end_sessions(tx: Transaction, name: str, but: bytes = b"") -> None:
     tx.execute("DELETE FROM console_session WHERE name = ? AND digest <> ?", (name, but))
 
 
-def forget_sessions(tx: Transaction, created_before: float, seen_before: float) -> None:
+def delete_expired_sessions(tx: Transaction, created_before: float, seen_before: float) -> None:
     """Delete expired sessions."""
     tx.execute(
         "DELETE FROM console_session WHERE created_at < ? OR seen_at < ?", (created_before, seen_before)

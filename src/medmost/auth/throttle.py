@@ -11,19 +11,19 @@ from typing import Final
 
 from medmost.domain.errors import Fatal
 
-TRIES: Final = 5
+MAX_FAILURES_PER_ADDRESS: Final = 5
 """Number of failed attempts for one name from one address after which that address is locked out."""
-WITHIN: Final = 15 * 60.0
-MANY: Final = 20
+WINDOW_SECONDS: Final = 15 * 60.0
+MAX_FAILURES_PER_NAME: Final = 20
 """Number of failed attempts for one name from all addresses after which unfamiliar addresses are queued."""
-TURN: Final = 2.0
+QUEUE_INTERVAL_SECONDS: Final = 2.0
 """Seconds between queued attempts. Allows at most 1,800 guesses per hour from any number of addresses."""
 PATIENCE: Final = 10.0
 MOST: Final = 10_000  # number of tracked entries above which expired ones are evicted
-ANYWHERE: Final = ""
+ANY_ADDRESS: Final = ""
 
 
-class Guesses:
+class AttemptThrottle:
     """A per-process tracker of failed sign-in attempts.
 
     `now` returns the current time in seconds, and `sleep` waits for a number of seconds.
@@ -44,24 +44,28 @@ class Guesses:
             Fatal MM-USER-LOCKED: There were too many failed attempts from this address, or the queue of
                 attempts from unfamiliar addresses is too long.
         """
-        if self._recent_failures(name, address) >= TRIES:
+        if self._recent_failures(name, address) >= MAX_FAILURES_PER_ADDRESS:
             raise _locked()
-        if (name, address) in self._trusted or self._recent_failures(name, ANYWHERE) < MANY:
+        if (name, address) in self._trusted or self._recent_failures(
+            name, ANY_ADDRESS
+        ) < MAX_FAILURES_PER_NAME:
             return
         now = self._now()
         slot = max(now, self._next_slot.get(name, now))
         if slot - now > PATIENCE:
             raise _locked()
-        self._next_slot[name] = slot + TURN
+        self._next_slot[name] = slot + QUEUE_INTERVAL_SECONDS
         await self._sleep(slot - now)
 
     def wrong(self, name: str, address: str) -> None:
         """Record a failed attempt."""
         if len(self._failures) > MOST:
             self._failures = {
-                key: times for key, times in self._failures.items() if times[-1] > self._now() - WITHIN
+                key: times
+                for key, times in self._failures.items()
+                if times[-1] > self._now() - WINDOW_SECONDS
             }
-        for source in (address, ANYWHERE):
+        for source in (address, ANY_ADDRESS):
             self._failures.setdefault((name, source), []).append(self._now())
 
     def right(self, name: str, address: str) -> None:
@@ -73,7 +77,7 @@ class Guesses:
         recent = [
             failed_at
             for failed_at in self._failures.get((name, address), ())
-            if failed_at > self._now() - WITHIN
+            if failed_at > self._now() - WINDOW_SECONDS
         ]
         if recent:
             self._failures[name, address] = recent

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Final
 
 HOUR: Final = 3600.0
-CARDS: Final = (
+RECORD_ROUTES: Final = (
     "/pairs/{pair}",
     "/api/v1/pairs/{pair}",
     "/conflicts/{id_}",
@@ -22,7 +22,7 @@ CARDS: Final = (
 """Routes that display a single record."""
 
 
-class Readings:
+class RecordViewLimiter:
     """A per-process counter of the records that each user views.
 
     `max_per_hour` is the number of distinct records that a user may view without a reason. 0 disables the
@@ -58,7 +58,7 @@ class Readings:
         viewed[record] = now
         return True
 
-    def is_news(self, name: str) -> bool:
+    def should_alert(self, name: str) -> bool:
         """Return whether to send an alert about this user. Each user triggers at most one alert per hour."""
         now = self._now()
         is_due = now - self._alerted_at.get(name, -HOUR) >= HOUR

@@ -50,9 +50,9 @@ def translate(command: Any) -> None:
     if lang() == "ru":
         _apply_russian(command)
     else:
-        from medmost.i18n.catalog import catalogue
+        from medmost.i18n.catalog import load_catalog
 
-        texts = catalogue(Path(__file__).parent / "locale" / "help.po")
+        texts = load_catalog(Path(__file__).parent / "locale" / "help.po")
         _apply_english(command, {texts["ru"][name]: text for name, text in texts["en"].items()})
 
 

@@ -28,7 +28,7 @@ class LazyGroup(typer.Typer):
         return getattr(getattr(import_module(module), app), name)
 
 
-def only_called(app: typer.Typer, args: Collection[str]) -> typer.Typer:
+def prune_commands(app: typer.Typer, args: Collection[str]) -> typer.Typer:
     """Return a copy of `app` in which commands that are not in `args` are stubs with only their help text.
 
     This is safe because an invoked command always appears in the arguments under its full name.

@@ -13,7 +13,7 @@ from typing import Annotated, Final
 import typer
 
 from medmost import __version__
-from medmost.cli.lazy_commands import LazyGroup, only_called
+from medmost.cli.lazy_commands import LazyGroup, prune_commands
 from medmost.cli.usage import Commands, run_commands
 from medmost.domain.errors import MedmostError
 from medmost.features.acceptance.cli import accept
@@ -35,10 +35,10 @@ from medmost.features.status.cli import (
     print_synced_plain,
 )
 from medmost.features.status.schemas import ShowShift, ShowStatus, SyncNow
-from medmost.terminal.config import configured
+from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import act, ask
 from medmost.terminal.options import Config, Json, Kind
-from medmost.terminal.output import as_json, complain, out, tell
+from medmost.terminal.output import as_json, out, print_error, print_localized
 
 app = typer.Typer(
     cls=Commands,
@@ -119,9 +119,9 @@ def init(
     try:
         write_defaults(folder, emias)
     except MedmostError as error:
-        complain(error)
+        print_error(error)
         raise typer.Exit(2) from error
-    tell(
+    print_localized(
         f"Готово: {folder.resolve()}. Дальше: medmost access проведёт по регистрации",
         f"Done: {folder.resolve()}. Next, medmost access guides you through registration",
     )
@@ -139,7 +139,7 @@ def run_(config: Config = None) -> None:
     from medmost.server.run import run
 
     configure(json=not sys.stderr.isatty())
-    asyncio.run(run(configured(config)))
+    asyncio.run(run(load_command_config(config)))
 
 
 @app.command()
@@ -155,7 +155,7 @@ def worker(
     from medmost.sync.engine.roles import parse
 
     configure(json=not sys.stderr.isatty())
-    asyncio.run(work(configured(config), parse(roles)))
+    asyncio.run(work(load_command_config(config), parse(roles)))
 
 
 app.command("check")(check)
@@ -222,9 +222,9 @@ def config_show(config: Config = None) -> None:
     from medmost.config import describe
 
     try:
-        as_json(describe(configured(config)))
+        as_json(describe(load_command_config(config)))
     except MedmostError as error:
-        complain(error)
+        print_error(error)
         raise typer.Exit(2) from error
 
 
@@ -242,13 +242,13 @@ def restore(file: Path, config: Config = None) -> None:
     """Вернуть базу состояния из копии; прежняя остаётся рядом."""
     from medmost.features.state.restore import restore_state
 
-    restored = restore_state(configured(config), file)
+    restored = restore_state(load_command_config(config), file)
     print_restored(restored)
 
 
 def main() -> None:
     """Run the command specified by `sys.argv` and exit."""
-    sys.exit(run_commands(only_called(app, sys.argv[1:])))
+    sys.exit(run_commands(prune_commands(app, sys.argv[1:])))
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ import orjson
 from medmost.domain.errors import MedmostError
 from medmost.features.status.schemas import ShowStatus
 from medmost.operations.progress import no_progress
-from medmost.terminal.config import load, warn_about
+from medmost.terminal.config import load, print_config_warnings
 from medmost.terminal.control_client import ask
 
 if TYPE_CHECKING:
@@ -42,15 +42,15 @@ def quick_status(args: Sequence[str]) -> int | None:
         return None
     if outcome is None:
         return None
-    warn_about(config)
+    print_config_warnings(config)
     code, status = outcome
     if options.json:
         sys.stdout.write(orjson.dumps(status, option=orjson.OPT_INDENT_2).decode() + "\n")
     else:
-        from medmost.config.system_files import use_own_titles
+        from medmost.config.system_files import use_configured_titles
         from medmost.features.status.cli import print_status, print_status_plain
 
-        use_own_titles(config)
+        use_configured_titles(config)
         (print_status if sys.stdout.isatty() else print_status_plain)(status)
     return code
 
@@ -59,9 +59,9 @@ def _offline_status(config: Config) -> tuple[int, Any] | None:
     """Read the status from the state database if no server is running."""
     import asyncio
 
-    from medmost.features.status.offline import status_at_rest
+    from medmost.features.status.offline import offline_status
 
-    status = asyncio.run(status_at_rest(config))
+    status = asyncio.run(offline_status(config))
     return None if status is None else (ShowStatus().exit_code(status), msgspec.to_builtins(status))
 
 

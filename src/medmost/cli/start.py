@@ -8,13 +8,13 @@ from __future__ import annotations
 import gc
 import sys
 
-from medmost.terminal.encoding import write_any_letter
+from medmost.terminal.encoding import configure_output_encoding
 
 
 def main() -> None:
     """Run the `medmost` command."""
     gc.set_threshold(100_000, 10, 20)  # imports create many objects but little garbage
-    write_any_letter()
+    configure_output_encoding()
     from medmost.cli.quick_status import quick_status
 
     code = quick_status(sys.argv[1:])

@@ -11,10 +11,10 @@ from typer.exceptions import Abort, TyperException
 
 from medmost.cli.help import choose_language, load_help, translate
 from medmost.domain.errors import Fatal, MedmostError
-from medmost.files.access import unusable
-from medmost.terminal.encoding import write_any_letter
-from medmost.terminal.execute import ended_by
-from medmost.terminal.output import complain
+from medmost.files.access import to_file_error
+from medmost.terminal.encoding import configure_output_encoding
+from medmost.terminal.execute import exit_for_error
+from medmost.terminal.output import print_error
 
 
 class Commands(TyperGroup):
@@ -24,12 +24,12 @@ class Commands(TyperGroup):
         try:
             return super().invoke(ctx)
         except MedmostError as error:
-            raise ended_by(error) from error
+            raise exit_for_error(error) from error
 
 
 def run_commands(app: typer.Typer) -> int:
     """Run the command specified by `sys.argv` and return its exit code."""
-    write_any_letter()
+    configure_output_encoding()
     choose_language(sys.argv[1:])
     command = typer.main.get_command(app)
     if _shows_help(app, sys.argv[1:]):  # preparing help is slow, so skip it otherwise
@@ -39,7 +39,7 @@ def run_commands(app: typer.Typer) -> int:
         _reject_repeated_options(command, sys.argv[1:])
         code = command(standalone_mode=False)
     except Fatal as error:
-        complain(error)
+        print_error(error)
         return 2
     except Abort:
         return 130
@@ -47,13 +47,13 @@ def run_commands(app: typer.Typer) -> int:
         if type(error).__name__ == "NoArgsIsHelpError":
             error.show()  # type: ignore[attr-defined]  # NoArgsIsHelpError defines it
         else:
-            complain(sentence(error))
+            print_error(sentence(error))
         return 2
     except OSError as error:
-        file_error = unusable(error)
+        file_error = to_file_error(error)
         if file_error is None:
             raise
-        complain(file_error)
+        print_error(file_error)
         return 2
     return code if isinstance(code, int) else 0
 

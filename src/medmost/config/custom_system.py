@@ -18,7 +18,7 @@ _LOGIN_SETTINGS = {
 }
 
 
-def needed_settings(system: SystemFile) -> list[str]:
+def required_settings(system: SystemFile) -> list[str]:
     """Return the names of the settings that a system's login, headers and webhooks require."""
     login = system.login
     required = list(_LOGIN_SETTINGS.get(login.by, ()))
@@ -31,7 +31,7 @@ def needed_settings(system: SystemFile) -> list[str]:
     return required if system.webhooks is None else [*required, "webhook_secret"]
 
 
-def fill_unneeded(values: dict[str, Any]) -> None:
+def fill_missing_credentials(values: dict[str, Any]) -> None:
     """Fill in placeholders for the missing credentials of a custom system.
 
     Validation reports any that the system actually requires. The placeholder webhook secret is random, so

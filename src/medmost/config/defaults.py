@@ -8,11 +8,11 @@ import secrets
 from pathlib import Path
 from typing import Final
 
-from medmost.config.custom_system import EMIAS, needed_settings
+from medmost.config.custom_system import EMIAS, required_settings
 from medmost.config.secrets import KEY_BYTES
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import BUILTIN_KINDS
-from medmost.files.access import make_folder, reason, write_new
+from medmost.files.access import make_directory, reason, write_new
 from medmost.systems.adapter.definition.load import find_system
 
 _MAIN_TEMPLATE: Final = """\
@@ -107,7 +107,7 @@ def _render_systems(name: str, folder: Path) -> str:
     """
     if name == EMIAS:
         return _SYSTEMS_TEMPLATE + _EMIAS_TEMPLATE
-    required = needed_settings(find_system(name, folder / "systems"))
+    required = required_settings(find_system(name, folder / "systems"))
     return (
         _SYSTEMS_TEMPLATE
         + _CUSTOM_SYSTEM_TEMPLATE.format(name=name)
@@ -140,9 +140,9 @@ def write_defaults(folder: Path, emias: str = EMIAS) -> list[Path]:
             f"{folder} already contains {names}: choose another directory or remove these files",
         )
     try:
-        make_folder(folder)
-        make_folder(folder / "kinds")
-        make_folder(folder / "secrets", 0o700)
+        make_directory(folder)
+        make_directory(folder / "kinds")
+        make_directory(folder / "secrets", 0o700)
         for name, (text, mode) in files.items():
             write_new(folder / name, text.encode(), mode)
     except OSError as error:

@@ -10,7 +10,7 @@ from medmost.config.errors import Key
 from medmost.config.settings import Config
 from medmost.config.type_check import settings_in
 from medmost.domain.kinds import BUILTIN_KINDS
-from medmost.files.validation import bare, is_struct
+from medmost.files.validation import is_struct, unwrap_type
 
 _PREFIX = "MEDMOST_"
 _NON_SETTING_VARIABLES = {"MEDMOST_CONFIG", "MEDMOST_LANG"}
@@ -18,7 +18,7 @@ _NON_SETTING_VARIABLES = {"MEDMOST_CONFIG", "MEDMOST_LANG"}
 _MIN_SIMILARITY = 0.9
 
 
-def misspelt(config: Config, environ: Mapping[str, str]) -> dict[str, str]:
+def misspelled_variables(config: Config, environ: Mapping[str, str]) -> dict[str, str]:
     """Return the variables that look like misspelled settings, each mapped to its correct name.
 
     The loader rejects a well-formed variable with an unknown section or key. This function finds the
@@ -45,7 +45,7 @@ def misspelt(config: Config, environ: Mapping[str, str]) -> dict[str, str]:
 
 def _variable_names(type_: Any, key: Key) -> Iterator[str]:
     """Yield the variable name of each setting under `key`. For `stages`, yield one name per built-in kind."""
-    type_ = bare(type_)
+    type_ = unwrap_type(type_)
     if is_struct(type_):
         for name, field in settings_in(type_, key).items():
             yield from _variable_names(field.type, (*key, name))

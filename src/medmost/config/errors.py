@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from medmost.domain.errors import Fatal
-from medmost.files.access import reason, spoilt_by
+from medmost.files.access import invalid_character_hint, reason
 
 Key = tuple[str | int, ...]
 """The path to a value, made up of table names, keys and list indexes."""
@@ -28,7 +28,7 @@ class Trouble(msgspec.Struct, frozen=True):
     en: str
 
 
-class Troubles:
+class ConfigErrors:
     """A collector of configuration errors, so that all of them can be reported together."""
 
     def __init__(self) -> None:
@@ -52,7 +52,7 @@ class Troubles:
 class Source:
     """A parsed TOML file, with the line number of each key."""
 
-    def __init__(self, path: Path, prefix: Key, errors: Troubles) -> None:
+    def __init__(self, path: Path, prefix: Key, errors: ConfigErrors) -> None:
         self.path = path
         self.prefix = prefix
         self.values: dict[str, Any] = {}
@@ -67,7 +67,7 @@ class Source:
             line = f":{position[1]}" if position else ""
             detail = _SYNTAX_POSITION.sub("", str(error)).strip()
             location = f"{path.name}{line}"
-            hint = spoilt_by(
+            hint = invalid_character_hint(
                 "".join(text.splitlines()[int(position[1]) - 1 : int(position[1])]) if position else ""
             )
             ru = f"это не TOML ({detail}); строки пишутся в кавычках, разделы — в [скобках]{hint[0]}"

@@ -17,12 +17,12 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.domain.values.maintenance_windows import Window, parse
 
-OFTENEST, RAREST = 300, 900
+MIN_POLL_SECONDS, MAX_POLL_SECONDS = 300, 900
 """Bounds of the polling interval in seconds. The files may exceed them, for example for the simulator."""
-FEWEST_CALLS: Final = 60
-MOST_WINDOWS: Final = 20
-MOST_RECORDS: Final = 1_000_000
-FORM: Final = "«daily 02:00-04:00», «sun 01:00-05:00», «2026-12-18 22:00-06:00»"
+MIN_REQUESTS_PER_MINUTE: Final = 60
+MAX_WINDOWS: Final = 20
+MAX_RECORDS: Final = 1_000_000
+WINDOW_EXAMPLES: Final = "«daily 02:00-04:00», «sun 01:00-05:00», «2026-12-18 22:00-06:00»"
 
 
 class Poll(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -44,7 +44,7 @@ class End(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     maintenance: tuple[str, ...]
 
 
-PLACES: Final[dict[str, type[msgspec.Struct]]] = {
+LIMIT_GROUPS: Final[dict[str, type[msgspec.Struct]]] = {
     "poll": Poll,
     "brakes": Brakes,
     "gosuslugi": End,
@@ -53,7 +53,7 @@ PLACES: Final[dict[str, type[msgspec.Struct]]] = {
 """The groups of limits that are overridden together, each with the struct that defines its values."""
 
 
-def checked(config: Config, group: str, values: Mapping[str, Any]) -> msgspec.Struct:
+def validate_limits(config: Config, group: str, values: Mapping[str, Any]) -> msgspec.Struct:
     """Validate the `values` for a group of limits and return them as a struct.
 
     `config` is the configuration from the files, without overrides.
@@ -61,13 +61,13 @@ def checked(config: Config, group: str, values: Mapping[str, Any]) -> msgspec.St
     Raises:
         Fatal MM-LIMIT-VALUE: The group is unknown, or a value is invalid or out of range.
     """
-    if group not in PLACES:
-        names = ", ".join(PLACES)
+    if group not in LIMIT_GROUPS:
+        names = ", ".join(LIMIT_GROUPS)
         raise _invalid_limit(f"есть: {names}", f"valid names: {names}")
     try:
-        limits = msgspec.convert(dict(values), PLACES[group], strict=False)
+        limits = msgspec.convert(dict(values), LIMIT_GROUPS[group], strict=False)
     except msgspec.ValidationError as error:
-        names = ", ".join(PLACES[group].__struct_fields__)
+        names = ", ".join(LIMIT_GROUPS[group].__struct_fields__)
         raise _invalid_limit(f"нужны числа: {names}", f"{error}; expected: {names}") from error
     if isinstance(limits, Poll):
         _check_poll(limits)
@@ -79,8 +79,8 @@ def checked(config: Config, group: str, values: Mapping[str, Any]) -> msgspec.St
 
 
 def _check_poll(poll: Poll) -> None:
-    if not OFTENEST <= poll.min <= poll.max <= RAREST:
-        minimum, maximum = OFTENEST // 60, RAREST // 60
+    if not MIN_POLL_SECONDS <= poll.min <= poll.max <= MAX_POLL_SECONDS:
+        minimum, maximum = MIN_POLL_SECONDS // 60, MAX_POLL_SECONDS // 60
         raise _invalid_limit(
             f"читать можно не чаще раза в {minimum} минут и не реже раза в {maximum}",
             f"the polling interval must be {minimum} to {maximum} minutes",
@@ -89,7 +89,7 @@ def _check_poll(poll: Poll) -> None:
 
 def _check_brakes(brakes: Brakes) -> None:
     for name in brakes.__struct_fields__:
-        maximum = 100 if name.endswith("percent") else MOST_RECORDS
+        maximum = 100 if name.endswith("percent") else MAX_RECORDS
         if not 0 <= getattr(brakes, name) <= maximum:
             raise _invalid_limit(
                 f"brakes.{name} — от 0 до {maximum}", f"brakes.{name} must be 0 to {maximum}"
@@ -106,7 +106,7 @@ def _check_system(system: End, configured: int) -> None:
     `configured` is the rate limit in the configuration files. A higher rate must be agreed with the system's
     owner, so it cannot be set in the console.
     """
-    minimum = min(FEWEST_CALLS, configured)
+    minimum = min(MIN_REQUESTS_PER_MINUTE, configured)
     if not minimum <= system.per_minute <= configured:
         raise _invalid_limit(
             f"вызовов в минуту — от {minimum} до {configured}: больше не позволяет per_minute в настройках",
@@ -115,13 +115,14 @@ def _check_system(system: End, configured: int) -> None:
     for window in system.maintenance:
         if parse(window) is None:
             raise _invalid_limit(
-                f"окно работ пишется так: {FORM}, по Москве", f"expected a window like {FORM}, in Moscow time"
+                f"окно работ пишется так: {WINDOW_EXAMPLES}, по Москве",
+                f"expected a window like {WINDOW_EXAMPLES}, in Moscow time",
             )
-    if len(system.maintenance) > MOST_WINDOWS:
-        raise _invalid_limit(f"окон работ — не больше {MOST_WINDOWS}", f"at most {MOST_WINDOWS} windows")
+    if len(system.maintenance) > MAX_WINDOWS:
+        raise _invalid_limit(f"окон работ — не больше {MAX_WINDOWS}", f"at most {MAX_WINDOWS} windows")
 
 
-def changed(config: Config, changes: Mapping[str, msgspec.Struct]) -> Config:
+def apply_overrides(config: Config, changes: Mapping[str, msgspec.Struct]) -> Config:
     """Return a copy of `config` with the overrides applied."""
     replace = msgspec.structs.replace
     for group, values in changes.items():

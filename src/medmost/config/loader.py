@@ -9,13 +9,13 @@ from typing import Any, get_origin
 
 import msgspec
 
-from medmost.config.custom_system import fill_unneeded
-from medmost.config.errors import Key, Source, Troubles
-from medmost.config.secrets import References
+from medmost.config.custom_system import fill_missing_credentials
+from medmost.config.errors import ConfigErrors, Key, Source
+from medmost.config.secrets import ReferenceResolver
 from medmost.config.settings import Config
-from medmost.config.type_check import check, path_hook, type_at, unknown
+from medmost.config.type_check import check, path_hook, report_unknown, type_at
 from medmost.config.validation import Rules
-from medmost.files.validation import bare
+from medmost.files.validation import unwrap_type
 
 _VARIABLE = re.compile(r"MEDMOST_([A-Z0-9_]+?__[A-Z0-9_]+)")
 
@@ -31,17 +31,17 @@ def load_config(folder: Path, environ: Mapping[str, str]) -> Config:
     raw = _RawConfig(folder.absolute(), environ)
     raw.troubles.raise_if_any()
     raw.override()
-    references = References(raw.folder, environ, raw.place, raw.troubles)
+    references = ReferenceResolver(raw.folder, environ, raw.place, raw.troubles)
     references.resolve(raw.values)
     emias = raw.values["systems"].get("emias")
     explicit_settings = frozenset(emias) if isinstance(emias, dict) else frozenset()
-    fill_unneeded(raw.values)
+    fill_missing_credentials(raw.values)
     check(raw.values, raw.place, raw.troubles)
     raw.troubles.raise_if_any()
     config = raw.config(references.read)
     rules = Rules(config, raw.place, raw.troubles)
     rules.check()
-    rules.check_other_system(explicit_settings)
+    rules.check_custom_system(explicit_settings)
     raw.troubles.raise_if_any()
     return config
 
@@ -71,7 +71,7 @@ class _RawConfig:
     def __init__(self, folder: Path, environ: Mapping[str, str]) -> None:
         self.folder = folder
         self.environ = environ
-        self.troubles = Troubles()
+        self.troubles = ConfigErrors()
         self.main = Source(folder / "medmost.toml", (), self.troubles)
         self.systems = Source(folder / "systems.toml", ("systems",), self.troubles)
         self.values: dict[str, Any] = {**self.main.values, "systems": self.systems.values}
@@ -101,7 +101,7 @@ class _RawConfig:
             allowed = (
                 list(parent.__struct_fields__) if parent and hasattr(parent, "__struct_fields__") else []
             )
-            unknown(
+            report_unknown(
                 key,
                 allowed or ["state", "queue", "console", "poll", "systems"],
                 self.place(key),
@@ -115,7 +115,7 @@ class _RawConfig:
                 return  # the type check reports this
             table = inner
         try:
-            table[str(key[-1])] = _parse_variable(text, bare(type_))
+            table[str(key[-1])] = _parse_variable(text, unwrap_type(type_))
         except (msgspec.MsgspecError, TypeError):
             table[str(key[-1])] = text  # wrong type: the type check reports it under the variable's name
 

@@ -12,7 +12,7 @@ from medmost.config.secrets import read_secret
 from medmost.config.settings import Config
 from medmost.domain.errors import Fatal
 
-SECRETS: Final[tuple[Key, ...]] = (
+RELOADABLE_SECRETS: Final[tuple[Key, ...]] = (
     ("state", "password"),
     ("queue", "password"),
     ("queue", "url"),
@@ -29,10 +29,14 @@ SECRETS: Final[tuple[Key, ...]] = (
 
 def known_secrets(config: Config) -> dict[str, str]:
     """Return the secrets that the configuration refers to, keyed by dotted setting name."""
-    return {dotted(key): _get_setting(config, key) for key in SECRETS if dotted(key) in config.references}
+    return {
+        dotted(key): _get_setting(config, key)
+        for key in RELOADABLE_SECRETS
+        if dotted(key) in config.references
+    }
 
 
-def renewed(
+def with_reloaded_secrets(
     config: Config, environ: Mapping[str, str], *, programs: bool = True
 ) -> tuple[Config, dict[str, Fatal]]:
     """Return the configuration with reloaded secrets, and the error for each secret that could not be read.
@@ -42,7 +46,7 @@ def renewed(
     """
     schemes = ("file:", "command:") if programs else ("file:",)  # a process's environment never changes
     errors: dict[str, Fatal] = {}
-    for key in SECRETS:
+    for key in RELOADABLE_SECRETS:
         reference = config.references.get(dotted(key), "")
         if not reference.startswith(schemes):
             continue

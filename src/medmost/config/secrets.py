@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from medmost.config.errors import Key, Troubles, dotted
-from medmost.config.type_check import Place
-from medmost.crypto.master_key import LocalKey, OutsideKey, denied
+from medmost.config.errors import ConfigErrors, Key, dotted
+from medmost.config.type_check import Locator
+from medmost.crypto.master_key import LocalKey, MasterKey, service_denied
 from medmost.crypto.signing_key import LocalSigningKey, SigningKey
 from medmost.domain.errors import Fatal
 from medmost.domain.values.contacts import CONTACT_METHODS
@@ -49,7 +49,7 @@ FILES = {"key", "certificate"}
 """The system settings that refer to a file that the signer reads itself."""
 
 
-OF_THE_WAY = ("ca", "proxy_password")
+CONNECTION_SETTINGS = ("ca", "proxy_password")
 """Optional connection settings: the path of a CA bundle and a reference to the proxy password."""
 
 
@@ -70,20 +70,22 @@ KEYS = (STATE_KEY, JOURNAL_KEY)
 """The keys that may also be stored in a key service."""
 
 
-SERVICES = ("vault", "pkcs11")
+KEY_SERVICE_SCHEMES = ("vault", "pkcs11")
 """The reference schemes of keys that never leave their key service."""
 
 
-COMMAND_SECONDS = 30.0
+COMMAND_TIMEOUT_SECONDS = 30.0
 
 
-class References:
+class ReferenceResolver:
     """A resolver that replaces each reference in a tree of settings with its value.
 
     The original references are recorded in `read`, keyed by dotted setting name.
     """
 
-    def __init__(self, folder: Path, environ: Mapping[str, str], place: Place, errors: Troubles) -> None:
+    def __init__(
+        self, folder: Path, environ: Mapping[str, str], place: Locator, errors: ConfigErrors
+    ) -> None:
         self.folder = folder
         self.environ = environ
         self.place = place
@@ -99,7 +101,7 @@ class References:
                 ("file:", "env:")
             ):
                 continue  # a URL without a password may be written in the file directly
-            if key in KEYS and value.partition(":")[0] in SERVICES:
+            if key in KEYS and value.partition(":")[0] in KEY_SERVICE_SCHEMES:
                 self._check_key_service(value, key)
                 self.read[dotted(key)], table[name] = value, b"" if key == STATE_KEY else ""
                 continue
@@ -158,7 +160,7 @@ class References:
         """Validate the syntax of a key service reference. The key is checked when the database opens."""
 
         try:
-            outside_key(self.folder, self.environ, reference)
+            resolve_master_key(self.folder, self.environ, reference)
         except Fatal as error:
             self._report(key, error.ru, error.en)
 
@@ -167,7 +169,7 @@ class References:
         options: dict[str, Any] = {
             "stdin": subprocess.DEVNULL,
             "capture_output": True,
-            "timeout": COMMAND_SECONDS,
+            "timeout": COMMAND_TIMEOUT_SECONDS,
         }
         try:
             process = subprocess.run(shlex.split(command), cwd=self.folder, check=True, **options)
@@ -271,9 +273,9 @@ def read_key(folder: Path, environ: Mapping[str, str], reference: str) -> bytes:
     Raises:
         Fatal MM-CFG-SECRET: The key is missing or invalid.
     """
-    errors = Troubles()
+    errors = ConfigErrors()
     values: dict[str, Any] = {"state": {"key": reference}}
-    References(folder, environ, lambda _: (reference, reference), errors).resolve(values)
+    ReferenceResolver(folder, environ, lambda _: (reference, reference), errors).resolve(values)
     errors.raise_if_any()
     return bytes(values["state"]["key"])
 
@@ -284,8 +286,8 @@ def read_secret(folder: Path, environ: Mapping[str, str], reference: str, key: K
     Raises:
         Fatal MM-CFG-SECRET: The secret is missing or invalid.
     """
-    errors = Troubles()
-    references = References(folder, environ, lambda _: (reference, reference), errors)
+    errors = ConfigErrors()
+    references = ReferenceResolver(folder, environ, lambda _: (reference, reference), errors)
     text = references._read_text(reference, key)
     if text is not None and key[0] == "systems" and key[-1] in SECRETS:
         text = references._clean_secret(text, key)
@@ -314,7 +316,9 @@ def _find_references(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
     openid = values.get("openid")
     if isinstance(openid, dict):
         yield from (
-            (openid, name, ("openid", name)) for name in ("client_secret", *OF_THE_WAY) if openid.get(name)
+            (openid, name, ("openid", name))
+            for name in ("client_secret", *CONNECTION_SETTINGS)
+            if openid.get(name)
         )
     queue = values.get("queue")
     if isinstance(queue, dict):
@@ -324,7 +328,9 @@ def _find_references(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
         if isinstance(table, dict):
             for name in sorted((SECRETS | FILES) & set(table)):
                 yield table, name, ("systems", side, name)
-            yield from ((table, name, ("systems", side, name)) for name in OF_THE_WAY if table.get(name))
+            yield from (
+                (table, name, ("systems", side, name)) for name in CONNECTION_SETTINGS if table.get(name)
+            )
     notices = values.get("notices")
     if isinstance(notices, dict):
         yield from (
@@ -338,20 +344,22 @@ def _find_references(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
             yield urls, url_index, ("contacts", "people", person_index, "urls", url_index)
 
 
-VAULT_FORM: Final = "vault:https://HOST:8200/transit/KEY?token=file:secrets/vault-token"
+VAULT_EXAMPLE: Final = "vault:https://HOST:8200/transit/KEY?token=file:secrets/vault-token"
 
 
-PKCS11_FORM: Final = "pkcs11:token=TOKEN;object=KEY?module-path=/PATH/LIBRARY.so&pin-source=file:secrets/pin"
+PKCS11_EXAMPLE: Final = (
+    "pkcs11:token=TOKEN;object=KEY?module-path=/PATH/LIBRARY.so&pin-source=file:secrets/pin"
+)
 
 
-def outside_key(folder: Path, environ: Mapping[str, str], reference: str) -> OutsideKey:
+def resolve_master_key(folder: Path, environ: Mapping[str, str], reference: str) -> MasterKey:
     """Return the master key that `reference` points to, without contacting the key service.
 
     Raises:
         Fatal MM-CFG-SECRET: The reference is invalid.
     """
     scheme, _, rest = reference.partition(":")
-    if scheme not in SERVICES:
+    if scheme not in KEY_SERVICE_SCHEMES:
         return LocalKey(read_key(folder, environ, reference))
     return (_vault_key if scheme == "vault" else _pkcs11_key)(folder, environ, rest)
 
@@ -395,7 +403,7 @@ def _vault_key(folder: Path, environ: Mapping[str, str], rest: str) -> VaultKey:
         or "token" not in options
         or set(options) - {"token", "ca", "namespace"}
     ):
-        raise _invalid_reference(VAULT_FORM)
+        raise _invalid_reference(VAULT_EXAMPLE)
     ca = folder / options["ca"].removeprefix("file:") if "ca" in options else None
     if ca is not None and not ca.is_file():
         raise Fatal("MM-CFG-SECRET", f"файла {ca} нет", f"there is no file {ca}")
@@ -416,9 +424,9 @@ def _pkcs11_key(folder: Path, environ: Mapping[str, str], rest: str) -> TokenKey
         address = TokenAddress(options.pop("module-path"), names.pop("token"), names.pop("object"))
         pin = options.pop("pin-source")
     except (KeyError, ValueError) as error:
-        raise _invalid_reference(PKCS11_FORM) from error
+        raise _invalid_reference(PKCS11_EXAMPLE) from error
     if names or options:
-        raise _invalid_reference(PKCS11_FORM)
+        raise _invalid_reference(PKCS11_EXAMPLE)
     return TokenKey(address, _secret_reader(folder, environ, pin))
 
 
@@ -432,7 +440,7 @@ def _secret_reader(folder: Path, environ: Mapping[str, str], reference: str) -> 
         try:
             return read_secret(folder, environ, reference)
         except Fatal as error:
-            raise denied(error.ru, error.en) from error
+            raise service_denied(error.ru, error.en) from error
 
     return read
 

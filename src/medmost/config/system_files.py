@@ -11,8 +11,8 @@ from pathlib import Path
 from medmost.config.settings import Config
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.files.validation import together
-from medmost.i18n.system_titles import call_systems
+from medmost.files.validation import combine_errors
+from medmost.i18n.system_titles import set_system_titles
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import DataClass
 from medmost.mapping.load import KindFolders
@@ -20,7 +20,7 @@ from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import SHIPPED, find_system, shipped
 from medmost.systems.adapter.record import ADDED, own_places
 from medmost.systems.adapter.templates import names_in
-from medmost.systems.channels import ASKED, EXCHANGE, OURS
+from medmost.systems.channels import EXCHANGE, ON_REQUEST_CHANNELS, SINGLE_WRITER_CHANNELS
 from medmost.systems.settings import Channel
 
 
@@ -58,10 +58,10 @@ def systems_in(folder: Path) -> dict[Side, SystemFile]:
 
 def use_titles(systems: Mapping[Side, SystemFile]) -> None:
     """Use the titles from these system definitions in all further output of this process."""
-    call_systems({side: (system.title.ru, system.title.en) for side, system in systems.items()})
+    set_system_titles({side: (system.title.ru, system.title.en) for side, system in systems.items()})
 
 
-def use_own_titles(config: Config) -> None:
+def use_configured_titles(config: Config) -> None:
     """Set the system titles for a command that needs nothing else from the definitions.
 
     No file is read if both systems are the built-in ones.
@@ -96,7 +96,7 @@ def kind_folders(folder: Path, systems: Mapping[Side, SystemFile]) -> KindFolder
     )
 
 
-def check_together(systems: Mapping[Side, SystemFile], mappings: Mapping[str, KindMapping]) -> None:
+def validate_definitions(systems: Mapping[Side, SystemFile], mappings: Mapping[str, KindMapping]) -> None:
     """Validate the system definitions against the mappings.
 
     Raises:
@@ -133,7 +133,7 @@ def check_together(systems: Mapping[Side, SystemFile], mappings: Mapping[str, Ki
         for mapping in mappings.values() if not system.python else ():
             errors += [_definition_error(system, ru, en) for ru, en in _mapping_errors(side, system, mapping)]
     if errors:
-        raise together(errors)
+        raise combine_errors(errors)
 
 
 def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterator[tuple[str, str]]:
@@ -178,7 +178,10 @@ def with_channels(
     changed = dict(mappings)
     for kind, channel in channels.items():
         if kind in mappings and channel != EXCHANGE:
-            asks, ours = ((gosuslugi,) if channel in channel_group else () for channel_group in (ASKED, OURS))
+            asks, ours = (
+                (gosuslugi,) if channel in channel_group else ()
+                for channel_group in (ON_REQUEST_CHANNELS, SINGLE_WRITER_CHANNELS)
+            )
             changed[kind] = mappings[kind].with_kind(asks=asks, ours=ours, channel=channel)
     return changed
 

@@ -9,11 +9,11 @@ from typing import Any, get_args, get_origin
 
 import msgspec
 
-from medmost.config.errors import Key, Troubles
+from medmost.config.errors import ConfigErrors, Key
 from medmost.config.settings import Config
-from medmost.files.validation import bare, fields_of, is_struct, misfits, values_of
+from medmost.files.validation import fields_of, find_violations, is_struct, unwrap_type, values_of
 
-Place = Callable[[Key], tuple[str, str]]
+Locator = Callable[[Key], tuple[str, str]]
 _TYPE_NAMES: dict[Any, tuple[str, str]] = {
     str: ("строка в кавычках", "a quoted string"),
     Path: ("строка в кавычках", "a quoted string"),
@@ -45,7 +45,7 @@ def type_at(key: Key) -> Any | None:
     """Return the type of the setting at `key`, or None if there is no such setting."""
     type_: Any = Config
     for depth, part in enumerate(key):
-        type_ = bare(type_)
+        type_ = unwrap_type(type_)
         if is_struct(type_):
             field = settings_in(type_, key[:depth]).get(str(part))
             if field is None:
@@ -58,20 +58,20 @@ def type_at(key: Key) -> Any | None:
     return type_
 
 
-def check(values: dict[str, Any], locate: Place, errors: Troubles) -> None:
+def check(values: dict[str, Any], locate: Locator, errors: ConfigErrors) -> None:
     """Add an error for each unknown key, missing key and value of the wrong type."""
-    for problem, key, type_, _ in misfits(values, Config, fits=_is_valid, words=settings_in):
+    for problem, key, type_, _ in find_violations(values, Config, fits=_is_valid, words=settings_in):
         if problem == "missing":
             ru, en = "обязательная настройка не задана", "this required setting is missing"
             errors.add("MM-CFG-MISSING", locate(key), ru, en)
         elif problem == "unknown":
-            unknown(key, list(settings_in(type_, key[:-1])), locate(key), errors)
+            report_unknown(key, list(settings_in(type_, key[:-1])), locate(key), errors)
         else:
-            _report_invalid_value(bare(type_), locate(key), errors)
+            _report_invalid_value(unwrap_type(type_), locate(key), errors)
 
 
 def _is_valid(value: Any, type_: Any) -> bool:
-    if bare(type_) is bytes and isinstance(value, str):
+    if unwrap_type(type_) is bytes and isinstance(value, str):
         return True  # an unresolved reference, which has already been reported with a better message
     try:
         msgspec.convert(value, type_, dec_hook=path_hook, builtin_types=(bytes,))
@@ -80,7 +80,7 @@ def _is_valid(value: Any, type_: Any) -> bool:
     return True
 
 
-def _report_invalid_value(type_: Any, location: tuple[str, str], errors: Troubles) -> None:
+def _report_invalid_value(type_: Any, location: tuple[str, str], errors: ConfigErrors) -> None:
     if names := ", ".join(values_of(type_)):
         ru, en = f"одно из: {names}", f"one of: {names}"
     else:
@@ -89,7 +89,7 @@ def _report_invalid_value(type_: Any, location: tuple[str, str], errors: Trouble
     errors.add("MM-CFG-VALUE", location, f"здесь должно быть: {ru}", f"expected: {en}")
 
 
-def unknown(key: Key, allowed: list[str], location: tuple[str, str], errors: Troubles) -> None:
+def report_unknown(key: Key, allowed: list[str], location: tuple[str, str], errors: ConfigErrors) -> None:
     matches = difflib.get_close_matches(str(key[-1]), allowed, n=1)
     names = ", ".join(allowed)
     ru = "такой настройки нет; " + (f"может быть, «{matches[0]}»? " if matches else "") + f"есть: {names}"

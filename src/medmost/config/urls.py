@@ -5,7 +5,7 @@ from __future__ import annotations
 from urllib.parse import SplitResult, quote, urlsplit
 
 
-def parts_of(address: str) -> SplitResult:
+def split_url(address: str) -> SplitResult:
     """Split a URL. If it cannot be parsed, for example because of an unmatched ``[``, all parts are empty."""
     try:
         return urlsplit(address)
@@ -13,9 +13,9 @@ def parts_of(address: str) -> SplitResult:
         return urlsplit("")
 
 
-def is_web_address(address: str) -> bool:
+def is_web_url(address: str) -> bool:
     """Return whether `address` is ``http[s]://name[:port][/path]`` with no credentials, query or spaces."""
-    parts = parts_of(address)
+    parts = split_url(address)
     try:
         valid_host = bool(parts.hostname) and parts.port != 0 and parts.username is None
     except ValueError:
@@ -42,13 +42,13 @@ def is_postgresql(address: str) -> bool:
         "user" not in parts and "@" in str(parts.get("dbname", ""))
     )
     return (
-        parts_of(address).scheme == "postgresql"
+        split_url(address).scheme == "postgresql"
         and not misplaced
         and all(port.isdigit() or not port for port in ports)
     )
 
 
-def is_cut_short(address: str) -> bool:
+def has_unescaped_password(address: str) -> bool:
     """Return whether an unescaped ``/``, ``?`` or ``#`` in the password ends the URL before its host."""
     parts = urlsplit(address)
     return "@" not in parts.netloc and "@" in address
@@ -61,7 +61,9 @@ def is_proxy(address: str) -> bool:
         valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
     except ValueError:
         return False
-    return valid and parts.password is None and not is_cut_short(address) and parts.path in ("", "/")
+    return (
+        valid and parts.password is None and not has_unescaped_password(address) and parts.path in ("", "/")
+    )
 
 
 def with_password(address: str, password: str) -> str:

@@ -9,12 +9,12 @@ import re
 from collections.abc import Collection
 from urllib.parse import urlsplit
 
-from medmost.config.custom_system import EMIAS, needed_settings
-from medmost.config.errors import Key, Troubles, dotted
+from medmost.config.custom_system import EMIAS, required_settings
+from medmost.config.errors import ConfigErrors, Key, dotted
 from medmost.config.secrets import KEYS
 from medmost.config.settings import EVENTS, Config, known_kinds
-from medmost.config.type_check import Place
-from medmost.config.urls import is_cut_short, is_postgresql, is_proxy, is_web_address, parts_of
+from medmost.config.type_check import Locator
+from medmost.config.urls import has_unescaped_password, is_postgresql, is_proxy, is_web_url, split_url
 from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.errors import Fatal
 from medmost.domain.rollout import THRESHOLDS
@@ -22,28 +22,28 @@ from medmost.domain.stages import stages_of
 from medmost.domain.values.contacts import ADDRESS_PARSERS, CONTACT_METHODS, ContactMethod, InvalidAddress
 from medmost.domain.values.maintenance_windows import parse
 from medmost.systems.adapter.definition.load import find_system
-from medmost.systems.channels import BY_EXCHANGE
+from medmost.systems.channels import EXCHANGE_CHANNELS
 
 BROKERS = ("amqp", "amqps", "kafka", "kafkas")
 _PREFIX = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]{0,59}")
 _HOST = re.compile(r"[\w.-]+(:\d{1,5})?|[0-9a-fA-F:.]*:[0-9a-fA-F:.]*")
-LEAST_MEMORY = 128
-WEB_ADDRESS = (
+MIN_AUDIT_MEMORY_MB = 128
+WEB_URL_MESSAGE = (
     "адрес вида https://имя[:порт][/путь], без пароля и параметров",
     "expected a URL like https://name[:port][/path], without a password or parameters",
 )
-ONLY_HERE = (
+LOOPBACK_ONLY_MESSAGE = (
     "настройки стенда могут вести только на эту машину (127.0.0.1, ::1, localhost)",
     "a simulator configuration may only point to this machine (127.0.0.1, ::1, localhost)",
 )
-KINDS_OF_FER = ("organization", "schedule", "slot", "visit")
+FER_KINDS = ("organization", "schedule", "slot", "visit")
 """The kinds that КУ ФЭР requests."""
 
 
 class Rules:
     """A validator that checks a `Config` and collects all errors."""
 
-    def __init__(self, config: Config, place: Place, errors: Troubles) -> None:
+    def __init__(self, config: Config, place: Locator, errors: ConfigErrors) -> None:
         self.config = config
         self.place = place
         self.troubles = errors
@@ -106,9 +106,9 @@ class Rules:
         reference = self.config.references.get(dotted(key), "")
         if not reference.startswith("vault:"):
             return
-        parts = parts_of(reference.removeprefix("vault:"))
+        parts = split_url(reference.removeprefix("vault:"))
         if self.config.environment.name == "stand" and not is_loopback(parts.hostname or ""):
-            self._report(key, *ONLY_HERE, "MM-CFG-STAND")
+            self._report(key, *LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
         elif parts.scheme != "https" and not is_loopback(parts.hostname or ""):
             ru, en = "к другой машине можно только https://", "a remote host requires https://"
             self._report(key, ru, en)
@@ -119,7 +119,9 @@ class Rules:
         if queue.url != "embedded:":
             try:
                 parts = urlsplit(queue.url)
-                valid = parts.scheme in BROKERS and bool(parts.hostname) and not is_cut_short(queue.url)
+                valid = (
+                    parts.scheme in BROKERS and bool(parts.hostname) and not has_unescaped_password(queue.url)
+                )
                 if valid:  # a Kafka URL may list several brokers
                     hosts = [host for host in parts.netloc.rpartition("@")[2].split(",") if host]
                     valid = all(urlsplit(f"//{host}").port != 0 for host in hosts)
@@ -143,8 +145,8 @@ class Rules:
             self._report(
                 ("console", "port"), "порт — число от 0 до 65535", "a port is a number from 0 to 65535"
             )
-        if config.console.public_url and not is_web_address(config.console.public_url):
-            self._report(("console", "public_url"), *WEB_ADDRESS)
+        if config.console.public_url and not is_web_url(config.console.public_url):
+            self._report(("console", "public_url"), *WEB_URL_MESSAGE)
         if config.metrics.port is not None and not 0 < config.metrics.port <= 65535:
             self._report(
                 ("metrics", "port"), "порт — число от 1 до 65535", "a port is a number from 1 to 65535"
@@ -201,7 +203,7 @@ class Rules:
                     f"no such data type; valid names: {names}",
                 )
                 self._report(("systems", "gosuslugi", "channels", kind), ru, en, "MM-CFG-UNKNOWN")
-            elif channel not in BY_EXCHANGE and settings.canary.partition("/")[0] == kind:
+            elif channel not in EXCHANGE_CHANNELS and settings.canary.partition("/")[0] == kind:
                 ru = f"{kind} идёт не через обмен (channels): выберите контрольную запись другого типа данных"
                 en = f"{kind} does not use the exchange (channels): choose a record of another data type"
                 self._report(("systems", "gosuslugi", "canary"), ru, en)
@@ -255,8 +257,8 @@ class Rules:
         channels, fer = self.config.systems.gosuslugi.channels, self.config.systems.gosuslugi.fer
         key: Key = ("systems", "gosuslugi", "fer")
         for kind, channel in channels.items():
-            if channel == "fer" and kind not in KINDS_OF_FER:
-                names = ", ".join(KINDS_OF_FER)
+            if channel == "fer" and kind not in FER_KINDS:
+                names = ", ".join(FER_KINDS)
                 ru, en = f"через fer идут только {names}", f"only {names} can use fer"
                 self._report(("systems", "gosuslugi", "channels", kind), ru, en)
         self._check_callers(key, fer.allow, "КУ ФЭР")
@@ -305,10 +307,10 @@ class Rules:
 
     def _check_service_url(self, key: Key, url: str) -> None:
         """Validate the URL of an external service. The simulator environment allows only loopback URLs."""
-        if parts_of(url).scheme not in ("http", "https"):
+        if split_url(url).scheme not in ("http", "https"):
             self._report(key, "адрес http:// или https://", "an http:// or https:// URL")
         elif self.config.environment.name == "stand" and not is_loopback(urlsplit(url).hostname or ""):
-            self._report(key, *ONLY_HERE, "MM-CFG-STAND")
+            self._report(key, *LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
 
     def _check_gate(self) -> None:
         gate = self.config.gate
@@ -384,8 +386,8 @@ class Rules:
             self._report(
                 ("audit", "at"), "окно вида «daily 03:00-05:00»", "a window like `daily 03:00-05:00`"
             )
-        if audit.memory < LEAST_MEMORY:
-            ru, en = f"не меньше {LEAST_MEMORY} мегабайт", f"at least {LEAST_MEMORY} megabytes"
+        if audit.memory < MIN_AUDIT_MEMORY_MB:
+            ru, en = f"не меньше {MIN_AUDIT_MEMORY_MB} мегабайт", f"at least {MIN_AUDIT_MEMORY_MB} megabytes"
             self._report(("audit", "memory"), ru, en)
         if heartbeat and not heartbeat.startswith(("http://", "https://")):
             self._report(("notices", "heartbeat"), "адрес http:// или https://", "an http:// or https:// URL")
@@ -394,7 +396,7 @@ class Rules:
         settings = self.config.openid
         if not settings.issuer:
             return
-        parts = parts_of(settings.issuer)
+        parts = split_url(settings.issuer)
         if parts.scheme != "https" and not (parts.scheme == "http" and is_loopback(parts.hostname or "")):
             self._report(("openid", "issuer"), "адрес вида https://…", "a URL like https://…")
         self._check_proxy(("openid", "proxy"), settings.proxy)
@@ -455,7 +457,7 @@ class Rules:
                 self._report(("systems", side, "webhook_secret"), ru, en, "MM-CFG-SECRET")
         self._check_signer()
 
-    def check_other_system(self, explicit_settings: Collection[str]) -> None:
+    def check_custom_system(self, explicit_settings: Collection[str]) -> None:
         """Report the `[emias]` settings that a custom system requires but that were not set."""
         name = self.config.systems.emias.system
         if name in ("", EMIAS):
@@ -465,7 +467,7 @@ class Rules:
         except Fatal as error:
             self._report(("systems", EMIAS, "system"), error.ru, error.en, error.code)
             return
-        for setting in needed_settings(system):
+        for setting in required_settings(system):
             if setting not in explicit_settings:
                 ru, en = f"система «{name}» требует этой настройки", f'the system "{name}" needs this setting'
                 self._report(("systems", EMIAS, setting), ru, en, "MM-CFG-MISSING")
@@ -489,11 +491,11 @@ class Rules:
 
     def _check_base_url(self, key: Key, url: str, is_simulator: bool) -> None:
         """Validate a system's URL. Errors never include the URL, because it may contain a password."""
-        parts = parts_of(url)
-        if not is_web_address(url):
-            self._report(key, *WEB_ADDRESS)
+        parts = split_url(url)
+        if not is_web_url(url):
+            self._report(key, *WEB_URL_MESSAGE)
         elif is_simulator and not is_loopback(parts.hostname or ""):
-            self._report(key, *ONLY_HERE, "MM-CFG-STAND")
+            self._report(key, *LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
         elif not is_simulator and is_loopback(parts.hostname or ""):
             ru = 'на эту машину ведут только настройки стенда: environment.name = "stand"'
             en = 'only a simulator configuration may point to this machine: environment.name = "stand"'

@@ -26,12 +26,12 @@ from medmost.domain.errors import MedmostError
 from medmost.features.citizen import views as citizen
 from medmost.operations.base import Act, Answer, Request
 from medmost.operations.discovery import modules_of
-from medmost.web.guards import Asked, check_origin, guard, language_cookie, signed_in
+from medmost.web.guards import WebRequest, check_origin, guard, language_cookie, optional_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.proxies import TrustedProxies
 from medmost.web.rendering import STATIC
 
-DAY: Final = 86_400
+STATIC_MAX_AGE_SECONDS: Final = 86_400
 """Cache lifetime of static files, in seconds. Their URLs contain a content hash."""
 _SECURITY_HEADERS: Final = {
     "content-security-policy": (
@@ -74,7 +74,7 @@ def make_console(ports: ConsolePorts) -> Litestar:
     static = create_static_files_router(
         path="/static",
         directories=[STATIC],
-        cache_control=CacheControlHeader(max_age=DAY),
+        cache_control=CacheControlHeader(max_age=STATIC_MAX_AGE_SECONDS),
         include_in_schema=False,
         opt={"right": Right.OPEN},
     )
@@ -86,8 +86,8 @@ def make_console(ports: ConsolePorts) -> Litestar:
         *(route for path, endpoint in ports.soap.items() for route in soap_routes(path, endpoint)),
     ]
 
-    def provide_ports(request: Asked) -> ConsolePorts:
-        return ports_for(signed_in(request), ports)
+    def provide_ports(request: WebRequest) -> ConsolePorts:
+        return ports_for(optional_user(request), ports)
 
     return Litestar(
         handlers,

@@ -10,18 +10,18 @@ from litestar.exceptions import NotFoundException
 from litestar.openapi import ResponseSpec
 from litestar.params import FromPath
 
-from medmost.console.error_handlers import plain_problem
+from medmost.console.error_handlers import default_problem
 from medmost.domain.record import Side
 from medmost.features.status.schemas import Status
 from medmost.metrics import CONTENT_TYPE
 from medmost.web.params import OPEN, Ports
-from medmost.web.ports import told
+from medmost.web.ports import maybe_await
 from medmost.web.responses import PROBLEM_JSON, ProblemDetails
 
-HOOK_BYTES = 1_000_000
+MAX_WEBHOOK_BYTES = 1_000_000
 
 
-PLAIN = CONTENT_TYPE.partition("; charset")[0]
+METRICS_MEDIA_TYPE = CONTENT_TYPE.partition("; charset")[0]
 """The metrics media type without its charset, which Litestar adds to text responses automatically."""
 
 
@@ -46,13 +46,20 @@ async def live() -> dict[str, bool]:
     },
 )
 async def ready(request: Request[Any, Any, Any], ports: Ports) -> Response[dict[str, Any]]:
-    reasons = await told(ports.ready())
-    return plain_problem(request, 503, reasons=reasons) if reasons else Response({"ready": True})
+    reasons = await maybe_await(ports.ready())
+    return default_problem(request, 503, reasons=reasons) if reasons else Response({"ready": True})
 
 
-@get("/metrics", opt=OPEN, security=[], tags=["health"], summary="Prometheus metrics", media_type=PLAIN)
+@get(
+    "/metrics",
+    opt=OPEN,
+    security=[],
+    tags=["health"],
+    summary="Prometheus metrics",
+    media_type=METRICS_MEDIA_TYPE,
+)
 async def metrics(ports: Ports) -> Response[bytes]:
-    return Response(ports.metrics(), media_type=PLAIN)
+    return Response(ports.metrics(), media_type=METRICS_MEDIA_TYPE)
 
 
 @get(
@@ -73,7 +80,7 @@ async def status(ports: Ports) -> dict[str, Any]:
     security=[],
     tags=["webhooks"],
     summary="Receive a change notification signed according to Standard Webhooks",
-    request_max_body_size=HOOK_BYTES,
+    request_max_body_size=MAX_WEBHOOK_BYTES,
     status_code=200,
     response_headers=[ResponseHeader(name="cache-control", value="no-store")],
     responses={
@@ -91,5 +98,7 @@ async def hook(request: Request[Any, Any, Any], side: FromPath[str], ports: Port
     headers = {name.lower(): value for name, value in request.headers.items()}
     status_code = await ports.hook(Side(side), headers, await request.body())
     return (
-        Response(None, status_code=status_code) if status_code < 400 else plain_problem(request, status_code)
+        Response(None, status_code=status_code)
+        if status_code < 400
+        else default_problem(request, status_code)
     )

@@ -17,8 +17,8 @@ from litestar.response import Redirect
 
 from medmost.domain.errors import MedmostError
 from medmost.i18n.names import Lang
-from medmost.web.guards import Asked, page_language
-from medmost.web.rendering import screen
+from medmost.web.guards import WebRequest, page_language
+from medmost.web.rendering import render_screen
 from medmost.web.responses import PROBLEM_JSON, status_of
 
 log = structlog.get_logger("medmost.console")
@@ -52,7 +52,7 @@ _ACCEPT_LANGUAGE_ENTRY: Final = re.compile(
 _TITLES: Final[dict[Lang, str]] = {"ru": "Запрос не выполнен", "en": "The request failed"}
 
 
-def asked_language(request: Asked) -> Lang:
+def requested_language(request: WebRequest) -> Lang:
     """Return the language from `?lang=` or Accept-Language, in that order. The default is Russian."""
     requested = request.query_params.get("lang")
     if requested in ("ru", "en"):
@@ -67,10 +67,10 @@ def asked_language(request: Asked) -> Lang:
 
 
 def problem(
-    request: Asked, status: int, code: str, detail: str, **extensions: Any
+    request: WebRequest, status: int, code: str, detail: str, **extensions: Any
 ) -> Response[dict[str, Any]]:
     """Build a problem+json response. Extra keyword arguments become extension members."""
-    lang = asked_language(request)
+    lang = requested_language(request)
     content = {
         "type": "about:blank",
         "title": _TITLES[lang],
@@ -82,33 +82,33 @@ def problem(
     return Response(content, status_code=status, media_type=PROBLEM_JSON, headers={"content-language": lang})
 
 
-def plain_problem(request: Asked, status: int, **extensions: Any) -> Response[dict[str, Any]]:
+def default_problem(request: WebRequest, status: int, **extensions: Any) -> Response[dict[str, Any]]:
     """Build a problem+json response with the default code and message for an HTTP status."""
     code, ru, en = _default_error(request, status)
-    return problem(request, status, code, en if asked_language(request) == "en" else ru, **extensions)
+    return problem(request, status, code, en if requested_language(request) == "en" else ru, **extensions)
 
 
-def _default_error(request: Asked, status: int) -> tuple[str, str, str]:
+def _default_error(request: WebRequest, status: int) -> tuple[str, str, str]:
     if status == 401 and not request.url.path.startswith("/hooks/"):
         return _SIGN_IN
     return _ERRORS_BY_STATUS.get(status) or _ERRORS_BY_STATUS[500 if status >= 500 else 400]
 
 
-def _is_browser_request(request: Asked) -> bool:
+def _is_browser_request(request: WebRequest) -> bool:
     """Return whether the request comes from a browser that expects an HTML page."""
     is_api_path = request.url.path.startswith(("/api/", "/hooks/", "/health/"))
     return "text/html" in request.headers.get("accept", "") and not is_api_path
 
 
-def _error_response(request: Asked, status: int) -> Response[Any]:
+def _error_response(request: WebRequest, status: int) -> Response[Any]:
     if not _is_browser_request(request):
-        return plain_problem(request, status)
+        return default_problem(request, status)
     if status == 401 and request.method == "GET":
         next_url = request.url.path + (f"?{request.url.query}" if request.url.query else "")
         return Redirect(f"/sign-in?{urlencode({'next': next_url})}", status_code=303)
     code, ru, en = _default_error(request, status)
     lang = page_language(request)
-    return screen(
+    return render_screen(
         request,
         "error.html",
         status_code=status,
@@ -118,13 +118,13 @@ def _error_response(request: Asked, status: int) -> Response[Any]:
     )
 
 
-def on_http(request: Asked, error: HTTPException) -> Response[Any]:
+def on_http(request: WebRequest, error: HTTPException) -> Response[Any]:
     response = _error_response(request, error.status_code)
     response.headers.update(error.headers or {})  # for example, the Allow header of a 405
     return response
 
 
-def on_medmost(request: Asked, error: MedmostError) -> Response[Any]:
+def on_medmost(request: WebRequest, error: MedmostError) -> Response[Any]:
     status = status_of(error)
     log.warning("request failed", code=error.code)
     if _is_browser_request(request):
@@ -139,7 +139,7 @@ def on_medmost(request: Asked, error: MedmostError) -> Response[Any]:
                 f"/own/reading?{urlencode({'next': _originating_page(request)})}", status_code=303
             )
         detail = error.en if page_language(request) == "en" else error.ru
-        return screen(
+        return render_screen(
             request,
             "error.html",
             status_code=status,
@@ -147,15 +147,15 @@ def on_medmost(request: Asked, error: MedmostError) -> Response[Any]:
             detail=detail,
             back=_back_link(request),
         )
-    return problem(request, status, error.code, error.en if asked_language(request) == "en" else error.ru)
+    return problem(request, status, error.code, error.en if requested_language(request) == "en" else error.ru)
 
 
-def _back_link(request: Asked) -> str:
+def _back_link(request: WebRequest) -> str:
     """Return the target of an error page's back link: the submitting page, or the overview after a GET."""
     return _originating_page(request) if request.method != "GET" else "/"
 
 
-def _originating_page(request: Asked) -> str:
+def _originating_page(request: WebRequest) -> str:
     """Return the page to send the user back to: the request path for a GET, otherwise the referrer."""
     if request.method == "GET":
         return request.url.path
@@ -163,11 +163,11 @@ def _originating_page(request: Asked) -> str:
     return referrer.path + (f"?{referrer.query}" if referrer.query else "") or "/"
 
 
-def on_recursion(request: Asked, error: RecursionError) -> Response[Any]:
+def on_recursion(request: WebRequest, error: RecursionError) -> Response[Any]:
     """Respond with 400 if the body is nested too deeply to parse. Any other RecursionError is a bug."""
     return _error_response(request, 400) if "deserializing" in str(error) else on_other(request, error)
 
 
-def on_other(request: Asked, error: Exception) -> Response[Any]:
+def on_other(request: WebRequest, error: Exception) -> Response[Any]:
     log.error("request failed", code="MM-WEB-INTERNAL", exc_info=error)
     return _error_response(request, 500)

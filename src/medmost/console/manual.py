@@ -16,7 +16,7 @@ from markdown_it import MarkdownIt
 
 from medmost.i18n.names import Lang
 
-MOST_WORDS, MOST_FOUND, EXCERPT = 8, 30, 220
+MAX_SEARCH_TERMS, MAX_SEARCH_RESULTS, EXCERPT_CHARS = 8, 30, 220
 PAGE: Final = re.compile(r"[a-z][a-z-]*")
 _ROW: Final = re.compile(r"^\| `(MM-[A-Z-]+)` \| (.+?) \| (.+?) \|$", re.MULTILINE)
 _LINK: Final = re.compile(r'href="([a-z-]+)\.md(#[^"]*)?"')
@@ -100,7 +100,7 @@ def titles(lang: Lang) -> list[tuple[str, str]]:
     return sorted(pages, key=lambda entry: (entry[0] != "index", entry[1]))
 
 
-class Found(NamedTuple):
+class SearchResult(NamedTuple):
     """A search result: a matching section and an excerpt from it."""
 
     address: str
@@ -109,13 +109,13 @@ class Found(NamedTuple):
     excerpt: str
 
 
-def search(text: str, lang: Lang) -> list[Found]:
+def search(text: str, lang: Lang) -> list[SearchResult]:
     """Return the sections that contain the most search terms, ranking matches in the title first.
 
     Terms are stemmed, so «остановку» finds «остановка».
     """
-    terms = [_stem(term) for term in re.findall(r"[\w-]+", _normalize(text))][:MOST_WORDS]
-    matches: list[tuple[int, int, Found]] = []
+    terms = [_stem(term) for term in re.findall(r"[\w-]+", _normalize(text))][:MAX_SEARCH_TERMS]
+    matches: list[tuple[int, int, SearchResult]] = []
     for name, page_title in titles(lang):
         for section in re.split(r"^(?=##+ )", source(name, lang) or "", flags=re.MULTILINE):
             body, heading = _normalize(section), _normalize(section.partition("\n")[0])
@@ -126,11 +126,11 @@ def search(text: str, lang: Lang) -> list[Found]:
             address = f"/help/{name}" if section.startswith("# ") else f"/help/{name}#{slug(title)}"
             rank = 10 * sum(term in heading for term in matched) + min(sum(map(body.count, matched)), 9)
             matches.append(
-                (len(matched), rank, Found(address, page_title, title, _excerpt(section, matched[0])))
+                (len(matched), rank, SearchResult(address, page_title, title, _excerpt(section, matched[0])))
             )
     max_matched = max((count for count, _, _ in matches), default=0)
     best = sorted((match for match in matches if match[0] == max_matched), key=lambda match: -match[1])
-    return [result for _, _, result in best[:MOST_FOUND]]
+    return [result for _, _, result in best[:MAX_SEARCH_RESULTS]]
 
 
 def _normalize(text: str) -> str:
@@ -149,7 +149,7 @@ def _excerpt(section: str, term: str) -> str:
     text = " ".join(re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", section.partition("\n")[2]).split())
     text = re.sub(r"[`*|#]+|-{3,}", " ", text)
     start = max(_normalize(text).find(term) - 60, 0)
-    return ("… " if start else "") + " ".join(text[start : start + EXCERPT].split()) + " …"
+    return ("… " if start else "") + " ".join(text[start : start + EXCERPT_CHARS].split()) + " …"
 
 
 @cache
@@ -159,7 +159,7 @@ def codes(lang: Lang) -> dict[str, tuple[str, str]]:
 
 
 @cache
-def explained(code: str, lang: Lang) -> Code | None:
+def explain_code(code: str, lang: Lang) -> Code | None:
     """Return the explanation of an error code, or None if the code is unknown.
 
     If the remedy links to a section of the recovery page, the result includes that section.

@@ -31,7 +31,7 @@ from medmost.features.stages import schemas as stages
 from medmost.features.status import schemas as shift
 from medmost.features.status import schemas as status
 from medmost.features.users import schemas as users
-from medmost.web.params import After, OneKind, Word
+from medmost.web.params import After, OneKind, ShortText
 from medmost.web.route_factory import route
 
 Way = Annotated[
@@ -125,7 +125,7 @@ OWN: Final = {"organization": lambda user: user.organization}
 ROUTES: Final = (
     # items that need manual review
     route("GET /api/v1/conflicts", conflicts.ListConflictPage, "work",
-          query={"state_": ConflictState, "kind": OneKind, "after": After, "field": Word, "order": Order}
+          query={"state_": ConflictState, "kind": OneKind, "after": After, "field": ShortText, "order": Order}
           | NARROWED),
     route("GET /api/v1/conflicts/fields", conflicts.ListDisputedFields, "work",
           query={"state_": ConflictState, "kind": OneKind}),
@@ -139,7 +139,7 @@ ROUTES: Final = (
           body=("take", "reason")),
     route("GET /api/v1/waiting", pairs.ListPairs, "work",
           query={"state_": WaitingState, "kind": OneKind, "after": After,
-                 "clinic": Word, "assigned_to": Word}),
+                 "clinic": ShortText, "assigned_to": ShortText}),
     route("GET /api/v1/waiting/causes", pairs.ListCauses, "work", query={"kind": OneKind}, by_user=VALUES),
     route("GET /api/v1/assignments", assignments.ListAssignments, "work"),
     route("POST /api/v1/pairs/{pair:int}/take", assignments.TakeRecord, "work", body=("instead_of",)),
@@ -171,11 +171,13 @@ ROUTES: Final = (
     route("POST /api/v1/pause", stages.SetPause, "settings", body=("paused", "kind", "reason", "minutes")),
     route("GET /api/v1/gates", stages.ShowGates, "launch"),
     route("GET /api/v1/entries", entries.ListEntries, "launch",
-          query={"kind": OneKind, "verdict": Word, "after": After, "organization": Word}, by_user=OWN),
+          query={"kind": OneKind, "verdict": ShortText, "after": After, "organization": ShortText},
+          by_user=OWN),
     route("GET /api/v1/entries/{id_:int}", entries.ShowEntry, "launch",
           by_user={"values": lambda user: user.may(Right.JUDGE), **OWN}),
     route("GET /api/v1/entries/corrections", entries.ListCorrections, "launch",
-          query={"kind": OneKind, "organization": Word}, by_user=OWN),
+          query={"kind": OneKind, "organization": ShortText},
+          by_user=OWN),
     route("POST /api/v1/entries/needed", entries.ShowNeeded, "launch", body=("policy_number",)),
     route("GET /api/v1/mappings", mapping.ShowTables, "mappings", query={"lang": Lang}),
     route("POST /api/v1/mappings/{kind:str}/try", mapping.TryMapping, "mappings", body=("side", "document")),
@@ -194,12 +196,12 @@ ROUTES: Final = (
     route("DELETE /api/v1/limits/{place:str}", planning.ResetLimits, "status"),
     route("GET /api/v1/bookings", bookings.ShowBookings, "bookings", query={"day": Day}),
     route("GET /api/v1/journal", journal.ListJournal, "journal",
-          query={"act": Word, "actor": Word, "way": Way, "before": Before, "since": Since,
+          query={"act": ShortText, "actor": ShortText, "way": Way, "before": Before, "since": Since,
                  "by_people": ByPeople}),
     route("POST /api/v1/journal/verify", journal.VerifyJournal, "journal"),
     # signed documents
     route("GET /api/v1/documents", documents.ListDocuments, "documents",
-          query={"state_": DocumentState, "after": After, "kind": OneKind, "clinic": Word,
+          query={"state_": DocumentState, "after": After, "kind": OneKind, "clinic": ShortText,
                  "doctor": DoctorKey, "patient": PatientOf, "since": Since, "before": EndsBefore}),
     route("GET /api/v1/documents/{id_:int}", documents.ShowDocument, "documents"),
     route("POST /api/v1/documents/{id_:int}/sign", documents.SignDocument, "documents", body=("signature",)),

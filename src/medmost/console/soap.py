@@ -8,29 +8,31 @@ from typing import Any
 from litestar import Request, Response, get, post
 from litestar.handlers import HTTPRouteHandler
 
-from medmost.systems.soap.envelope import HttpAnswer, IncomingCall
-from medmost.web.guards import address_of
+from medmost.systems.soap.envelope import IncomingCall, SoapResponse
+from medmost.web.guards import client_address
 from medmost.web.params import OPEN
-from medmost.web.ports import SoapDoor
+from medmost.web.ports import SoapHandler
 
-CALL_BYTES = 1_000_000
+MAX_REQUEST_BYTES = 1_000_000
 
 
-def soap_routes(path: str, door: SoapDoor) -> list[HTTPRouteHandler]:
+def soap_routes(path: str, door: SoapHandler) -> list[HTTPRouteHandler]:
     """Return the route handlers for one SOAP endpoint: POST for calls, and GET for its WSDL (`?wsdl`)."""
 
     @get(path, opt=OPEN, include_in_schema=False)
     async def wsdl(request: Request[Any, Any, Any]) -> Response[bytes]:
         url = str(request.url).partition("?")[0]
-        return _to_http(await door(IncomingCall({}, b"", address_of(request), asyncio.Event(), wsdl_for=url)))
+        return _to_http(
+            await door(IncomingCall({}, b"", client_address(request), asyncio.Event(), wsdl_for=url))
+        )
 
-    @post(path, opt=OPEN, request_max_body_size=CALL_BYTES, status_code=200, include_in_schema=False)
+    @post(path, opt=OPEN, request_max_body_size=MAX_REQUEST_BYTES, status_code=200, include_in_schema=False)
     async def soap(request: Request[Any, Any, Any]) -> Response[bytes]:
         headers = {name.lower(): value for name, value in request.headers.items()}
         body, disconnected = await request.body(), asyncio.Event()
         watcher = asyncio.create_task(_watch_for_disconnect(request, disconnected))
         try:
-            response = await door(IncomingCall(headers, body, address_of(request), disconnected))
+            response = await door(IncomingCall(headers, body, client_address(request), disconnected))
         finally:
             watcher.cancel()
         return _to_http(response)
@@ -38,7 +40,7 @@ def soap_routes(path: str, door: SoapDoor) -> list[HTTPRouteHandler]:
     return [soap, wsdl]
 
 
-def _to_http(response: HttpAnswer) -> Response[bytes]:
+def _to_http(response: SoapResponse) -> Response[bytes]:
     # Set the header directly because Litestar appends a charset to text media types.
     return Response(
         response.body, status_code=response.status, headers={"Content-Type": response.content_type}

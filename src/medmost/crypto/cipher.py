@@ -29,16 +29,16 @@ from cryptography.hazmat.primitives.hmac import HMAC
 
 from medmost.crypto.data_keys import DataKeys
 from medmost.crypto.kdf import derive
-from medmost.crypto.master_key import LocalKey, OutsideKey
-from medmost.crypto.patient_key_file import PeopleFile, wrong_file
-from medmost.crypto.patient_keys import PeopleKeys, way_of
+from medmost.crypto.master_key import LocalKey, MasterKey
+from medmost.crypto.patient_key_file import PatientKeyFile, patient_keys_error
+from medmost.crypto.patient_keys import PatientKeys, key_path_of
 from medmost.domain.errors import Fatal
 
-FORMAT, PATIENTS = b"\x01", b"\x02"
+FORMAT_DATA_KEY, FORMAT_PATIENT_KEY = b"\x01", b"\x02"
 """The format byte of a body that is encrypted with the data key only, or also with its patient's key."""
-TIED_LATER = frozenset(("conflict",))
+LEGACY_UNBOUND_TABLES = frozenset(("conflict",))
 """Tables whose bodies are not bound to a patient if they are in the first format."""
-INDEXES = 8192
+CACHE_SIZE = 8192
 """The size of the index and key caches. A record's indexes are needed at every step of its processing."""
 
 
@@ -75,11 +75,11 @@ class _Keys:
         self.mark = HMAC(derive(keys.root, "origin"), SHA256())
         self.signature = derive(keys.root, "journal")
         self.layer = None if keys.index_root is None else _IndexLayer(keys.root)
-        self.blind = lru_cache(INDEXES)(self._blind)
-        self.steady = lru_cache(INDEXES)(self._stable_index)
+        self.blind = lru_cache(CACHE_SIZE)(self._blind)
+        self.steady = lru_cache(CACHE_SIZE)(self._stable_index)
         self._indexers: dict[str, HMAC] = {}
-        self.current_patient_key = lru_cache(INDEXES)(self._current_patient_key)
-        self.patient = lru_cache(INDEXES)(self._patient_key)
+        self.current_patient_key = lru_cache(CACHE_SIZE)(self._current_patient_key)
+        self.patient = lru_cache(CACHE_SIZE)(self._patient_key)
 
     def _blind(self, purpose: str, value: str) -> bytes:
         indexer = self._indexers.get(purpose)
@@ -91,7 +91,7 @@ class _Keys:
     def _stable_index(self, index: bytes) -> bytes:
         return index if self.layer is None else self.layer.unwrap(index)
 
-    def _current_patient_key(self, patient_keys: PeopleKeys, patient: bytes) -> tuple[bytes, AESGCM]:
+    def _current_patient_key(self, patient_keys: PatientKeys, patient: bytes) -> tuple[bytes, AESGCM]:
         """Return the patient's current key generation and its cipher.
 
         Erasing a patient destroys the key, so a patient who is linked again gets the next generation.
@@ -103,7 +103,7 @@ class _Keys:
         return bytes([generation]), key
 
     def _patient_key(
-        self, patient_keys: PeopleKeys, patient: bytes, kid: bytes, generation: int
+        self, patient_keys: PatientKeys, patient: bytes, kid: bytes, generation: int
     ) -> AESGCM | None:
         """Return the cipher for one generation of a patient's key, or None if that key was destroyed."""
         key = patient_keys.key(self.steady(patient), generation)
@@ -122,8 +122,8 @@ class Cipher:
         `nonce` returns the requested number of random bytes. It may be deterministic only in a simulation
         that persists nothing.
         """
-        self.outside: OutsideKey = LocalKey(master)
-        self.people: PeopleFile | None = None  # None if this database has no per-patient keys
+        self.outside: MasterKey = LocalKey(master)
+        self.people: PatientKeyFile | None = None  # None if this database has no per-patient keys
         self.erased: frozenset[str] = frozenset()  # erasure markers
         self.nonce = nonce
         self._keys = _Keys(DataKeys(master), 0)
@@ -149,7 +149,7 @@ class Cipher:
         return cls(master)
 
     @classmethod
-    def behind(cls, outside: OutsideKey) -> Cipher:
+    def behind(cls, outside: MasterKey) -> Cipher:
         """Create a cipher with random data keys for a new database, protected by the master key `outside`.
 
         For an existing database, `key_ring.follow` replaces them with the stored keys.
@@ -188,11 +188,13 @@ class Cipher:
         """Encrypt a body, and bind it to its table, row and patient."""
         keys, nonce = self._keys, self.nonce(12)
         if patient is None or self.people is None:
-            aad = _associated_data(keys, keys.kid, table, row, None if table in TIED_LATER else patient)
-            return FORMAT + keys.kid + nonce + keys.body.encrypt(nonce, body, aad)
+            aad = _associated_data(
+                keys, keys.kid, table, row, None if table in LEGACY_UNBOUND_TABLES else patient
+            )
+            return FORMAT_DATA_KEY + keys.kid + nonce + keys.body.encrypt(nonce, body, aad)
         generation, key = keys.current_patient_key(self.people.keys, patient)
         aad = _associated_data(keys, keys.kid, table, row, patient)
-        return PATIENTS + keys.kid + generation + nonce + key.encrypt(nonce, body, aad)
+        return FORMAT_PATIENT_KEY + keys.kid + generation + nonce + key.encrypt(nonce, body, aad)
 
     def open(self, table: str, row: object, patient: bytes | None, blob: bytes) -> bytes:
         """Decrypt a blob.
@@ -202,11 +204,11 @@ class Cipher:
         """
         keys, kid, start = self._keys, blob[1:5], 5
         key = keys.bodies.get(kid)
-        if blob[:1] == PATIENTS and patient is not None and key is not None:
+        if blob[:1] == FORMAT_PATIENT_KEY and patient is not None and key is not None:
             key, start = self._patient_cipher(keys, patient, blob), 6
-        elif blob[:1] == FORMAT and table in TIED_LATER:
+        elif blob[:1] == FORMAT_DATA_KEY and table in LEGACY_UNBOUND_TABLES:
             patient = None
-        if blob[:1] not in (FORMAT, PATIENTS) or key is None:
+        if blob[:1] not in (FORMAT_DATA_KEY, FORMAT_PATIENT_KEY) or key is None:
             raise Fatal(
                 "MM-KEY-OTHER",
                 "Запись состояния зашифрована другим ключом: проверьте state.key",
@@ -229,7 +231,7 @@ class Cipher:
             Fatal: There is no patient key file, or the patient's key was destroyed.
         """
         if self.people is None:
-            raise wrong_file("файл не назван в state.people", "state.people does not specify a file")
+            raise patient_keys_error("файл не назван в state.people", "state.people does not specify a file")
         generation, current = keys.current_patient_key(self.people.keys, patient)
         if blob[1:6] == keys.kid + generation:
             return current
@@ -242,32 +244,32 @@ class Cipher:
             raise Fatal("MM-STATE-ERASED", ru, en)
         return key
 
-    def is_present(self, blob: bytes, patient: bytes | None = None) -> bool:
+    def is_current(self, blob: bytes, patient: bytes | None = None) -> bool:
         """Return whether a blob is encrypted with the current keys, including the patient's key if any."""
-        expected_format = FORMAT if patient is None or self.people is None else PATIENTS
+        expected_format = FORMAT_DATA_KEY if patient is None or self.people is None else FORMAT_PATIENT_KEY
         return blob[:1] == expected_format and blob[1:5] == self._keys.kid
 
     def is_erased(self, blob: bytes, patient: bytes) -> bool:
         """Return whether a blob belongs to an erased patient, even if it predates per-patient keys."""
         if self.people is None:
             return False
-        generation = blob[5] if blob[:1] == PATIENTS else 0
+        generation = blob[5] if blob[:1] == FORMAT_PATIENT_KEY else 0
         return self.people.keys.key(self._keys.steady(patient), generation) is None
 
     @property
-    def knows_erased(self) -> bool:
+    def has_erasures(self) -> bool:
         """Whether any patient has been erased."""
-        return bool(self.erased) or (self.people is not None and not self.people.keys.is_whole)
+        return bool(self.erased) or (self.people is not None and not self.people.keys.is_intact)
 
-    def erased_mark(self, index: bytes) -> str:
+    def erasure_marker(self, index: bytes) -> str:
         """Return the erasure marker of an identifier, which consists of 48 bits of its blind index."""
-        return way_of(self.steady(index), 0)
+        return key_path_of(self.steady(index), 0)
 
     def was_erased(self, index: bytes) -> bool:
         """Return whether the owner of an identifier was erased, even in a backup from before the erasure."""
-        if not self.knows_erased:
+        if not self.has_erasures:
             return False
-        marker = self.erased_mark(index)
+        marker = self.erasure_marker(index)
         return marker in self.erased or (self.people is not None and self.people.keys.lacks(marker))
 
     # ---------------------------------------------------------------- indexes

@@ -15,7 +15,7 @@ import msgspec
 from medmost.crypto.kdf import derive
 
 
-class FormerKeys(msgspec.Struct, frozen=True):
+class RetiredKeys(msgspec.Struct, frozen=True):
     """The two keys of a previous root that are retained for verification only.
 
     `mark` verifies the origin IDs of pairs up to `last_pair`. `signature` verifies checkpoints up to the time
@@ -47,7 +47,7 @@ class DataKeys(msgspec.Struct, frozen=True):
     index_root: bytes | None = None
     index_keys: dict[str, bytes] = {}
     leaving: dict[bytes, bytes] = {}
-    former: tuple[FormerKeys, ...] = ()
+    former: tuple[RetiredKeys, ...] = ()
 
     @property
     def kid(self) -> bytes:
@@ -64,9 +64,9 @@ def kid_of(root: bytes) -> bytes:
     return hashlib.sha256(b"kid" + derive(root, "kid")).digest()[:4]
 
 
-def next_keys(keys: DataKeys, purposes: Iterable[str], last_pair: int, now: float) -> DataKeys:
+def rotated_keys(keys: DataKeys, purposes: Iterable[str], last_pair: int, now: float) -> DataKeys:
     """Return rotated keys with a new root. `purposes` lists the types of blind index in the database."""
-    previous = FormerKeys(derive(keys.root, "origin"), last_pair, derive(keys.root, "journal"), now)
+    previous = RetiredKeys(derive(keys.root, "origin"), last_pair, derive(keys.root, "journal"), now)
     is_first = keys.index_root is None
     return DataKeys(
         root=secrets.token_bytes(32),

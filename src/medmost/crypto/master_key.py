@@ -15,10 +15,10 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from medmost.crypto.kdf import derive
 from medmost.domain.errors import Transient
 
-REMEMBERED: Final = 8
+CACHE_SIZE: Final = 8
 
 
-class OutsideKey(Protocol):
+class MasterKey(Protocol):
     """A key that encrypts the data keys. `name` identifies the key without revealing anything about it."""
 
     @property
@@ -86,7 +86,7 @@ class ServiceKey(ABC):
 
     def _add_to_cache(self, ciphertext: bytes, plaintext: bytes) -> tuple[bytes, bytes]:
         self._cache[ciphertext] = plaintext
-        if len(self._cache) > REMEMBERED:
+        if len(self._cache) > CACHE_SIZE:
             del self._cache[next(iter(self._cache))]
         return ciphertext, plaintext
 
@@ -107,7 +107,7 @@ def away(ru: str, en: str) -> KeyUnavailable:
     )
 
 
-def denied(ru: str, en: str) -> KeyUnavailable:
+def service_denied(ru: str, en: str) -> KeyUnavailable:
     return KeyUnavailable(
         "MM-KEY-DENIED", f"Служба ключей отказала: {ru}", f"the key service rejected the request: {en}"
     )

@@ -15,7 +15,7 @@ import orjson
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.patient_keys import way_of
+from medmost.crypto.patient_keys import key_path_of
 
 
 class SharedText(msgspec.Struct, frozen=True, array_like=True):
@@ -28,7 +28,7 @@ class SharedText(msgspec.Struct, frozen=True, array_like=True):
     text: str
 
 
-def seal(cipher: Cipher, patients: Iterable[bytes], values: dict[str, Any]) -> SharedText:
+def encrypt(cipher: Cipher, patients: Iterable[bytes], values: dict[str, Any]) -> SharedText:
     """Encrypt `values` with the combined keys of `patients`.
 
     If the database has no patient keys or `patients` is empty, the text is protected only by the encryption
@@ -39,13 +39,13 @@ def seal(cipher: Cipher, patients: Iterable[bytes], values: dict[str, Any]) -> S
     if cipher.people is None or not indexes:
         return SharedText([], text.decode())
     patient_keys = cipher.people.keys
-    key_paths = [way_of(index, patient_keys.present_life(index)) for index in indexes]
+    key_paths = [key_path_of(index, patient_keys.current_generation(index)) for index in indexes]
     key, nonce = patient_keys.common_key(tuple(key_paths)), cipher.nonce(12)
     assert key is not None  # the current generation of each key exists
     return SharedText(key_paths, b64encode(nonce + AESGCM(key).encrypt(nonce, text, None)).decode())
 
 
-def read(cipher: Cipher, shared: SharedText) -> dict[str, Any]:
+def decrypt(cipher: Cipher, shared: SharedText) -> dict[str, Any]:
     """Return the decrypted values, or an empty dict if one of the patients was erased."""
     if not shared.ways:
         return dict(orjson.loads(shared.text))

@@ -13,42 +13,42 @@ from pathlib import Path
 
 import msgspec
 
-from medmost.crypto.patient_keys import PeopleKeys
+from medmost.crypto.patient_keys import PatientKeys
 from medmost.domain.errors import Fatal
-from medmost.files.access import hand_over, reason
+from medmost.files.access import inherit_owner, reason
 
 
-class PeopleFile:
+class PatientKeyFile:
     """The patient key file at `path`, with its contents in `keys`."""
 
-    def __init__(self, path: Path, keys: PeopleKeys) -> None:
+    def __init__(self, path: Path, keys: PatientKeys) -> None:
         self.path, self.keys = path, keys
         self._lock = threading.Lock()
 
     @classmethod
-    def read(cls, path: Path) -> PeopleFile | None:
+    def read(cls, path: Path) -> PatientKeyFile | None:
         """Load the file, or return None if it does not exist.
 
         Raises:
             Fatal MM-KEY-PEOPLE: The file is corrupt or unreadable.
         """
         try:
-            return cls(path, msgspec.msgpack.decode(path.read_bytes(), type=PeopleKeys))
+            return cls(path, msgspec.msgpack.decode(path.read_bytes(), type=PatientKeys))
         except FileNotFoundError:
             return None
         except ValueError as error:
-            raise wrong_file(f"{path} повреждён", f"{path} is damaged") from error
+            raise patient_keys_error(f"{path} повреждён", f"{path} is damaged") from error
         except OSError as error:
-            raise wrong_file(*reason(path, error, ours=True)) from error
+            raise patient_keys_error(*reason(path, error, ours=True)) from error
 
     @classmethod
-    def create(cls, path: Path) -> PeopleFile:
+    def create(cls, path: Path) -> PatientKeyFile:
         """Create the file with a new key tree.
 
         Raises:
             OSError: The file cannot be written.
         """
-        key_file = cls(path, PeopleKeys.fresh())
+        key_file = cls(path, PatientKeys.fresh())
         key_file._write(key_file.keys)
         return key_file
 
@@ -65,17 +65,17 @@ class PeopleFile:
             try:
                 self._write(keys)
             except OSError as error:
-                raise wrong_file(*reason(self.path, error, ours=True)) from error
+                raise patient_keys_error(*reason(self.path, error, ours=True)) from error
             self.keys = keys
 
-    def _write(self, keys: PeopleKeys) -> None:
+    def _write(self, keys: PatientKeys) -> None:
         """Replace the file atomically, then zero the previous contents once the new ones are on disk."""
         temp_path = self.path.with_name(f"{self.path.name}.new")
         temp_path.unlink(missing_ok=True)
         _write_and_sync(
             os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), msgspec.msgpack.encode(keys)
         )
-        hand_over(temp_path)
+        inherit_owner(temp_path)
         previous_fd = os.open(self.path, os.O_WRONLY) if self.path.exists() else None
         temp_path.replace(self.path)
         directory_fd = os.open(self.path.parent, os.O_RDONLY)
@@ -92,7 +92,7 @@ def _write_and_sync(descriptor: int, body: bytes) -> None:
         os.fsync(file.fileno())
 
 
-def wrong_file(ru: str, en: str) -> Fatal:
+def patient_keys_error(ru: str, en: str) -> Fatal:
     return Fatal(
         "MM-KEY-PEOPLE",
         f"Нет ключей пациентов: {ru}. Верните файл из его копии",

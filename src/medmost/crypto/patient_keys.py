@@ -21,19 +21,19 @@ from typing import Final
 
 import msgspec
 
-SIGNS: Final = string.ascii_uppercase + string.ascii_lowercase + string.digits + "+/"
+ALPHABET: Final = string.ascii_uppercase + string.ascii_lowercase + string.digits + "+/"
 DEPTH: Final = 8
 """The number of characters in a key path.
 
 Erasing a patient also erases any patient with the same path. For the population of a city, the probability of
 this is about one in ten million.
 """
-NEAR: Final = 2
+CACHED_DEPTH: Final = 2
 """The depth of the nodes that are cached. Every key path passes through one of them."""
-MOST_LIVES: Final = 255
+MAX_GENERATION: Final = 255
 
 
-class PeopleKeys(msgspec.Struct, frozen=True, eq=False):
+class PatientKeys(msgspec.Struct, frozen=True, eq=False):
     """A tree of patient keys.
 
     Attributes:
@@ -46,19 +46,19 @@ class PeopleKeys(msgspec.Struct, frozen=True, eq=False):
     branches: dict[str, bytes]
 
     @classmethod
-    def fresh(cls) -> PeopleKeys:
+    def fresh(cls) -> PatientKeys:
         return cls(secrets.token_hex(8), {"": secrets.token_bytes(32)})
 
     @property
-    def is_whole(self) -> bool:
+    def is_intact(self) -> bool:
         """Whether no key has been destroyed yet."""
         return "" in self.branches
 
     def key(self, patient: bytes, generation: int) -> bytes | None:
         """Return one generation of a patient's key, or None if it was destroyed."""
-        path = way_of(patient, generation)
-        node = _cached_node(self, path[:NEAR])
-        return self._secret_at(path) if node is None else _derive(node, path[NEAR:])
+        path = key_path_of(patient, generation)
+        node = _cached_node(self, path[:CACHED_DEPTH])
+        return self._secret_at(path) if node is None else _derive(node, path[CACHED_DEPTH:])
 
     def lacks(self, path: str) -> bool:
         """Return whether the key at `path` was destroyed."""
@@ -76,13 +76,15 @@ class PeopleKeys(msgspec.Struct, frozen=True, eq=False):
         """Return a key that is derived from all the keys at `paths`, or None if any of them was destroyed."""
         return _combined_key(self, paths)
 
-    def present_life(self, patient: bytes) -> int:
+    def current_generation(self, patient: bytes) -> int:
         """Return the current key generation. A patient linked again after erasure gets the next one."""
         return next(
-            generation for generation in range(MOST_LIVES + 1) if self.key(patient, generation) is not None
+            generation
+            for generation in range(MAX_GENERATION + 1)
+            if self.key(patient, generation) is not None
         )
 
-    def without(self, paths: Iterable[str]) -> PeopleKeys:
+    def without(self, paths: Iterable[str]) -> PatientKeys:
         """Return a tree without the keys at `paths`, or this tree if all of them were already destroyed."""
         branches = dict(self.branches)
         for path in paths:
@@ -91,21 +93,21 @@ class PeopleKeys(msgspec.Struct, frozen=True, eq=False):
                 continue
             secret = branches.pop(path[:depth])
             for level in range(depth, DEPTH):
-                children = {char: _derive(secret, char) for char in SIGNS}
+                children = {char: _derive(secret, char) for char in ALPHABET}
                 secret = children.pop(path[level])
                 branches.update({path[:level] + char: child for char, child in children.items()})
         _cached_node.cache_clear()  # cached secrets could be used to derive a destroyed key
         _combined_key.cache_clear()
-        return self if branches == self.branches else PeopleKeys(self.name, branches)
+        return self if branches == self.branches else PatientKeys(self.name, branches)
 
 
-@lru_cache(len(SIGNS) ** NEAR)
-def _cached_node(keys: PeopleKeys, path: str) -> bytes | None:
+@lru_cache(len(ALPHABET) ** CACHED_DEPTH)
+def _cached_node(keys: PatientKeys, path: str) -> bytes | None:
     return keys._secret_at(path)  # a cached helper of the class
 
 
 @lru_cache(64)
-def _combined_key(keys: PeopleKeys, paths: tuple[str, ...]) -> bytes | None:
+def _combined_key(keys: PatientKeys, paths: tuple[str, ...]) -> bytes | None:
     leaves = [keys._secret_at(path) for path in paths]  # a cached helper of the class
     return None if None in leaves else blake2s(b"".join(filter(None, leaves))).digest()
 
@@ -119,7 +121,7 @@ def _derive(secret: bytes, path: str) -> bytes:
 _SINGLE_BYTES: Final = [bytes([number]) for number in range(256)]
 
 
-def way_of(patient: bytes, generation: int) -> str:
+def key_path_of(patient: bytes, generation: int) -> str:
     """Return the path to one generation of a patient's key.
 
     `patient` is a digest, so the paths are evenly distributed.

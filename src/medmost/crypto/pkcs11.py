@@ -14,10 +14,10 @@ from cryptography.hazmat.primitives.serialization import load_der_public_key
 from pkcs11 import GCMParams, Mechanism, ObjectClass
 from pkcs11.util.ec import encode_ec_public_key, encode_ecdsa_signature
 
-from medmost.crypto.master_key import KeyUnavailable, ServiceKey, away, denied
+from medmost.crypto.master_key import KeyUnavailable, ServiceKey, away, service_denied
 from medmost.crypto.signing_key import PublicKey
 
-NONCE, TAG_BITS = 12, 128
+NONCE_BYTES, TAG_BITS = 12, 128
 _UNAVAILABLE_ERRORS: Final = (
     pkcs11.NoSuchToken,
     pkcs11.TokenNotPresent,
@@ -46,7 +46,7 @@ class TokenKey(ServiceKey):
         self._lock = threading.Lock()
 
     def _encrypt_remotely(self, plaintext: bytes) -> bytes:
-        nonce = os.urandom(NONCE)
+        nonce = os.urandom(NONCE_BYTES)
         with self.key() as key:
             ciphertext = key.encrypt(
                 plaintext, mechanism=Mechanism.AES_GCM, mechanism_param=self._params(nonce)
@@ -55,7 +55,7 @@ class TokenKey(ServiceKey):
 
     def _decrypt_remotely(self, ciphertext: bytes) -> bytes:
         with self.key() as key:
-            nonce, payload = ciphertext[:NONCE], ciphertext[NONCE:]
+            nonce, payload = ciphertext[:NONCE_BYTES], ciphertext[NONCE_BYTES:]
             try:
                 return bytes(
                     key.decrypt(payload, mechanism=Mechanism.AES_GCM, mechanism_param=self._params(nonce))
@@ -89,13 +89,13 @@ class TokenKey(ServiceKey):
             except _UNAVAILABLE_ERRORS as error:
                 raise away(f"нет устройства {address.token}", f"there is no token {address.token}") from error
             except pkcs11.NoSuchKey as error:
-                raise denied(
+                raise service_denied(
                     f"на {address.token} нет ключа {address.key}",
                     f"there is no key {address.key} on {address.token}",
                 ) from error
             except pkcs11.PKCS11Error as error:
                 detail = type(error).__name__ if type(error) is not pkcs11.PKCS11Error else str(error)
-                raise denied(f"{address.token}: {detail}", f"{address.token}: {detail}") from error
+                raise service_denied(f"{address.token}: {detail}", f"{address.token}: {detail}") from error
 
 
 class TokenSigningKey:
@@ -116,6 +116,6 @@ class TokenSigningKey:
 
 def _wrong_pin(address: TokenAddress) -> KeyUnavailable:
     ru = f"{address.token} не принимает PIN. Второй раз он не предъявляется: положите в файл верный"
-    return denied(
+    return service_denied(
         ru, f"{address.token} rejected the PIN. It will not be retried: put the correct PIN in its file"
     )

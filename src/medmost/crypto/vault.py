@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 import requests
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from medmost.crypto.master_key import KeyUnavailable, ServiceKey, away, denied
+from medmost.crypto.master_key import KeyUnavailable, ServiceKey, away, service_denied
 from medmost.crypto.signing_key import PublicKey, read_public
 
 SECONDS: Final = 10.0
@@ -107,9 +107,9 @@ class VaultKey(ServiceKey):
             raise away("Vault запечатан, распечатайте его", "Vault is sealed, unseal it")
         if status == HTTPStatus.FORBIDDEN:
             ru = f"Vault не принимает токен, или у него нет прав на {key_path}"
-            raise denied(ru, f"Vault rejected the token, or the token has no access to {key_path}")
+            raise service_denied(ru, f"Vault rejected the token, or the token has no access to {key_path}")
         if status == HTTPStatus.NOT_FOUND or "key not found" in message:
-            raise denied(f"в Vault нет ключа {key_path}", f"there is no key {key_path} in Vault")
+            raise service_denied(f"в Vault нет ключа {key_path}", f"there is no key {key_path} in Vault")
         if status != HTTPStatus.BAD_REQUEST:
             raise away(f"Vault ответил кодом {status}", f"Vault responded with status {status}")
 
@@ -140,7 +140,7 @@ class VaultSigningKey:
 
     def _wrong_key_type(self) -> KeyUnavailable:
         name = self._vault.address.key
-        return denied(
+        return service_denied(
             f"ключ {name} не подписывает: нужен тип ed25519 или ecdsa-p256",
             f"the key {name} cannot sign: it must be of type ed25519 or ecdsa-p256",
         )

@@ -14,11 +14,11 @@ from medmost.domain.errors import Fatal
 
 Texts = tuple[str, str]
 """A message in Russian and English."""
-BESIDE: Final = ("", "-wal", "-shm")
+SQLITE_SUFFIXES: Final = ("", "-wal", "-shm")
 """The suffixes of the files that form an SQLite database. All of them must be accessible."""
 
 
-def spoilt_by(text: str, *, tabs: bool = False) -> Texts:
+def invalid_character_hint(text: str, *, tabs: bool = False) -> Texts:
     """Return a hint about an invisible or look-alike character in `text`, such as one pasted from Word.
 
     Both messages are empty if there is no such character. If `tabs` is true, tab indentation is also
@@ -61,7 +61,11 @@ def reason(path: Path, error: Exception, *, ours: bool = False) -> Texts:
             return f"{path}: папки {missing} нет", f"{path}: directory {missing} does not exist"
         return f"файла {path} нет", f"file {path} does not exist"
     inaccessible = next(
-        (blocker for suffix in BESIDE if (blocker := _find_inaccessible(path.with_name(path.name + suffix)))),
+        (
+            blocker
+            for suffix in SQLITE_SUFFIXES
+            if (blocker := _find_inaccessible(path.with_name(path.name + suffix)))
+        ),
         None,
     )
     if inaccessible is not None:
@@ -75,7 +79,7 @@ def reason(path: Path, error: Exception, *, ours: bool = False) -> Texts:
     )
 
 
-def unusable(error: OSError) -> Fatal | None:
+def to_file_error(error: OSError) -> Fatal | None:
     """Convert an `OSError` to a user-facing error. Return None if it does not refer to a file."""
     name = error.filename if error.filename2 is None else error.filename2
     if not isinstance(name, str | bytes):
@@ -85,7 +89,7 @@ def unusable(error: OSError) -> Fatal | None:
     return Fatal("MM-CLI-FILE", *reason(path, error, ours=in_installation))
 
 
-def hand_over(path: Path, like: Path | None = None) -> None:
+def inherit_owner(path: Path, like: Path | None = None) -> None:
     """If running as root, give `path` the owner of `like` or of its directory, so the service can open it."""
     if os.geteuid() != 0:
         return
@@ -103,17 +107,17 @@ def write_new(path: Path, content: bytes, mode: int = 0o600) -> None:
         file.write(content)
         file.flush()
         os.fsync(file.fileno())
-    hand_over(path)
+    inherit_owner(path)
 
 
-def make_folder(path: Path, mode: int = 0o777) -> None:
+def make_directory(path: Path, mode: int = 0o777) -> None:
     """Create a directory and any missing parents. Each one gets the owner of its parent."""
     if path.is_dir():
         return
     if path.parent != path:
-        make_folder(path.parent)
+        make_directory(path.parent)
     path.mkdir(mode=mode, exist_ok=True)
-    hand_over(path)
+    inherit_owner(path)
 
 
 def _find_inaccessible(path: Path) -> Path | None:

@@ -8,11 +8,11 @@ from typing import Any, Final, NamedTuple
 
 IDENTIFIERS: Final = frozenset({"id", "pair", "seq"})
 """Columns whose numbers are written as text, because spreadsheets only store 15 significant digits."""
-MOST_DIGITS: Final = 10**15
+EXACT_NUMBER_LIMIT: Final = 10**15
 """The smallest number that a spreadsheet may not store exactly."""
-LONGEST_CELL: Final = 32_767
+MAX_CELL_LENGTH: Final = 32_767
 """The maximum number of characters in a cell. Longer text would be dropped, so it is truncated."""
-WIDEST: Final = 330
+MAX_COLUMN_PIXELS: Final = 330
 """The maximum width in pixels of a column with wrapped text."""
 A4: Final = 9
 
@@ -56,7 +56,7 @@ def workbook(sheets: Mapping[str, Sheet], *, wrap: bool = True) -> bytes:
                         sheet.write_number(row_index, column, cell, plain)
                     elif cell is not None:
                         sheet.write_string(row_index, column, _truncate(str(cell)), plain)
-            sheet.autofit(WIDEST if wrap else None)
+            sheet.autofit(MAX_COLUMN_PIXELS if wrap else None)
             if table.above:
                 sheet.write_string(0, 0, table.above)
             sheet.ignore_errors({"number_stored_as_text": "A1:XFD1048576"})
@@ -68,8 +68,8 @@ def workbook(sheets: Mapping[str, Sheet], *, wrap: bool = True) -> bytes:
 
 
 def _is_number(cell: Any) -> bool:
-    return isinstance(cell, int | float) and not isinstance(cell, bool) and abs(cell) < MOST_DIGITS
+    return isinstance(cell, int | float) and not isinstance(cell, bool) and abs(cell) < EXACT_NUMBER_LIMIT
 
 
 def _truncate(text: str) -> str:
-    return text if len(text) <= LONGEST_CELL else f"{text[: LONGEST_CELL - 1]}…"
+    return text if len(text) <= MAX_CELL_LENGTH else f"{text[: MAX_CELL_LENGTH - 1]}…"

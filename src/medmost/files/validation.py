@@ -15,7 +15,7 @@ import msgspec
 from msgspec.structs import FieldInfo
 
 from medmost.domain.errors import Fatal
-from medmost.files.yaml_source import Located
+from medmost.files.yaml_source import YamlSource
 
 T = TypeVar("T", bound=msgspec.Struct)
 Path = tuple[str | int, ...]
@@ -31,7 +31,7 @@ _TYPE_NAMES: dict[Any, tuple[str, str]] = {
 }
 
 
-class Misfit(NamedTuple):
+class SchemaViolation(NamedTuple):
     """A validation error.
 
     Attributes:
@@ -45,7 +45,7 @@ class Misfit(NamedTuple):
     value: Any = None
 
 
-def fits(value: Any, kind: Any) -> bool:
+def is_valid_value(value: Any, kind: Any) -> bool:
     """Return whether `value` can be converted to the type `kind`."""
     try:
         msgspec.convert(value, kind)
@@ -59,53 +59,53 @@ def fields_of(kind: Any, _: Path = ()) -> dict[str, FieldInfo]:
     return {field.encode_name: field for field in msgspec.structs.fields(kind)}
 
 
-def misfits(
+def find_violations(
     value: Any,
     kind: Any,
     path: Path = (),
     *,
-    fits: Callable[[Any, Any], bool] = fits,
+    fits: Callable[[Any, Any], bool] = is_valid_value,
     words: Callable[[Any, Path], dict[str, FieldInfo]] = fields_of,
-) -> Iterator[Misfit]:
+) -> Iterator[SchemaViolation]:
     """Compare a tree of plain values with its expected type, and yield all errors.
 
     Args:
         fits: Validates a single value.
         words: Returns the fields that a struct accepts at a path.
     """
-    base_type = bare(kind, value)
+    base_type = unwrap_type(kind, value)
     type_args = get_args(base_type)
     if is_struct(base_type) and isinstance(value, Mapping):
         fields = words(base_type, path)
         for name, child in value.items():
             if name in fields:
-                yield from misfits(child, fields[name].type, (*path, name), fits=fits, words=words)
+                yield from find_violations(child, fields[name].type, (*path, name), fits=fits, words=words)
             else:
-                yield Misfit("unknown", (*path, name), base_type)
+                yield SchemaViolation("unknown", (*path, name), base_type)
         for name, field in fields.items():
             if field.required and name not in value:
-                yield Misfit("missing", (*path, name), base_type)
+                yield SchemaViolation("missing", (*path, name), base_type)
     elif get_origin(base_type) in (tuple, list) and isinstance(value, list):
         for index, child in enumerate(value):
-            yield from misfits(child, type_args[0], (*path, index), fits=fits, words=words)
+            yield from find_violations(child, type_args[0], (*path, index), fits=fits, words=words)
     elif get_origin(base_type) is dict and isinstance(value, Mapping):
         for name, child in value.items():
-            yield from misfits(child, type_args[1], (*path, name), fits=fits, words=words)
+            yield from find_violations(child, type_args[1], (*path, name), fits=fits, words=words)
     elif not fits(value, kind):
-        yield Misfit("value", path, kind, value)
+        yield SchemaViolation("value", path, kind, value)
 
 
 def is_struct(kind: Any) -> bool:
     return isinstance(kind, type) and issubclass(kind, msgspec.Struct)
 
 
-def bare(kind: Any, value: Any = None) -> Any:
+def unwrap_type(kind: Any, value: Any = None) -> Any:
     """Strip constraints and `None` from a type. For a union, select the member that matches `value`."""
     if get_origin(kind) is Annotated:
-        return bare(get_args(kind)[0], value)
+        return unwrap_type(get_args(kind)[0], value)
     if get_origin(kind) not in (Union, UnionType):
         return kind
-    choices = [bare(member) for member in get_args(kind) if member is not NoneType]
+    choices = [unwrap_type(member) for member in get_args(kind) if member is not NoneType]
     if isinstance(value, Mapping):
         choices = [member for member in choices if is_struct(member) or get_origin(member) is dict] or choices
     elif isinstance(value, list):
@@ -113,7 +113,7 @@ def bare(kind: Any, value: Any = None) -> Any:
     return choices[0] if len(choices) == 1 else kind
 
 
-def guess(word: str, allowed: Iterable[str]) -> tuple[str, str]:
+def suggest_spelling(word: str, allowed: Iterable[str]) -> tuple[str, str]:
     """Return a spelling suggestion in both languages, or empty strings if no allowed value is similar."""
     matches = get_close_matches(word, list(allowed), 1)
     return (f", может быть, «{matches[0]}»?", f', perhaps "{matches[0]}"?') if matches else ("", "")
@@ -127,28 +127,28 @@ def values_of(kind: Any) -> list[str]:
 
 
 # ---------------------------------------------------------------- mapping, system and document files
-def understood(located: Located, root: type[T]) -> T:
+def validate_file(located: YamlSource, root: type[T]) -> T:
     """Convert a file to the struct `root`. Raise one `Fatal` that lists all validation errors."""
     try:
         return msgspec.convert(located.plain, root)
     except msgspec.ValidationError as error:
-        errors = [_to_error(located, misfit) for misfit in misfits(located.plain, root)]
+        errors = [_to_error(located, misfit) for misfit in find_violations(located.plain, root)]
         ru, en = f"не по правилам языка: {error}", str(error)
-        raise together(errors or [located.wrong(located.codes.rule, 1, "", ru, en)]) from None
+        raise combine_errors(errors or [located.wrong(located.codes.rule, 1, "", ru, en)]) from None
 
 
-def together(errors: Sequence[Fatal]) -> Fatal:
+def combine_errors(errors: Sequence[Fatal]) -> Fatal:
     """Combine several errors into one, with one message per line."""
     unique = {error.ru: error.en for error in errors}
     return Fatal(errors[0].code, "\n".join(unique), "\n".join(unique.values()))
 
 
-def _to_error(located: Located, misfit: Misfit) -> Fatal:
+def _to_error(located: YamlSource, misfit: SchemaViolation) -> Fatal:
     *parent_path, key = misfit.path or ("",)
     field = _field_at(located.plain, misfit.path)
     if misfit.what == "unknown":
         allowed = sorted(fields_of(misfit.kind))
-        ru, en = guess(str(key), allowed)
+        ru, en = suggest_spelling(str(key), allowed)
         return located.wrong(
             located.codes.word,
             located.line_of_key(_format_path(parent_path), str(key)),
@@ -163,16 +163,16 @@ def _to_error(located: Located, misfit: Misfit) -> Fatal:
     return located.wrong(located.codes.rule, located.line(_format_path(misfit.path)), field, ru, en)
 
 
-def _explain_value(misfit: Misfit) -> tuple[str, str]:
+def _explain_value(misfit: SchemaViolation) -> tuple[str, str]:
     """Explain why a value is invalid, in Russian and English."""
-    kind, value = bare(misfit.kind), misfit.value
+    kind, value = unwrap_type(misfit.kind), misfit.value
     if isinstance(value, list) and misfit.path[-3:-2] == ("codes",):
         return (
             "несколько значений одного кода: укажите, какое пишется, например {writes: A, reads: [B]}",
             "several values of one code: declare the one that is written, e.g. {writes: A, reads: [B]}",
         )
     if isinstance(value, str) and (allowed := values_of(kind)):
-        ru, en = guess(value, allowed)
+        ru, en = suggest_spelling(value, allowed)
         choices = ", ".join(allowed)
         return (
             f"незнакомое значение «{value}»{ru}; допустимо: {choices}",
@@ -207,7 +207,7 @@ def _plain_types(kind: Any) -> list[Any]:
 
 
 def _format_path(path: Sequence[str | int]) -> str:
-    """Format a path for `Located`, for example ``$.fields[2].emias``."""
+    """Format a path for `YamlSource`, for example ``$.fields[2].emias``."""
     return "$" + "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path)
 
 

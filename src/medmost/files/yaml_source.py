@@ -10,15 +10,15 @@ import yaml
 from yaml import MappingNode, MarkedYAMLError, Node, ScalarNode, SequenceNode, YAMLError
 
 from medmost.domain.errors import Fatal
-from medmost.files.access import reason, spoilt_by
+from medmost.files.access import invalid_character_hint, reason
 
 _STEP = re.compile(r"\.([^.\[\]]+)|\[(\d+)\]|\[\.\.\.\]")
 _TAG = "tag:yaml.org,2002:"
 _INTEGER = re.compile(r"-?(?:0|[1-9][0-9]*)")
 _FLOAT = re.compile(r"-?[0-9]+\.[0-9]+")
-DEEPEST = 12
+MAX_DEPTH = 12
 """The maximum nesting depth. No schema is deeper, and the limit stops recursion in self-referencing files."""
-LONGEST = 50_000
+MAX_VALUES = 50_000
 """The maximum number of values in a file after alias expansion. It prevents "billion laughs" attacks."""
 
 
@@ -65,7 +65,7 @@ class Line(int):
         return line
 
 
-class Located:
+class YamlSource:
     """A parsed YAML file that can look up the line of each value by path (``$.fields[2].emias``)."""
 
     codes = KIND_FILE
@@ -130,7 +130,7 @@ class Located:
         except MarkedYAMLError as error:
             mark = error.problem_mark or error.context_mark
             line = mark.line + 1 if mark else 1
-            ru, en = spoilt_by("\n".join(text.splitlines()[max(0, line - 2) : line]), tabs=True)
+            ru, en = invalid_character_hint("\n".join(text.splitlines()[max(0, line - 2) : line]), tabs=True)
             raise self.wrong(
                 self.codes.syntax,
                 line,
@@ -154,13 +154,13 @@ class Located:
 
     def _plain(self, node: Node, depth: int = 0) -> Any:
         self._count += 1
-        if depth > DEEPEST:
+        if depth > MAX_DEPTH:
             raise self._error_at(node, "вложено слишком глубоко", "nested too deeply")
-        if self._count > LONGEST:
+        if self._count > MAX_VALUES:
             raise self._error_at(
                 node,
-                f"в файле больше {LONGEST} значений: длинному словарю кодов место в kinds/crosswalks/",
-                f"the file has more than {LONGEST} values: "
+                f"в файле больше {MAX_VALUES} значений: длинному словарю кодов место в kinds/crosswalks/",
+                f"the file has more than {MAX_VALUES} values: "
                 "a long table of codes belongs in kinds/crosswalks/",
             )
         if isinstance(node, ScalarNode):

@@ -16,7 +16,7 @@ from medmost.i18n.system_titles import TitledTexts
 Texts = dict[Lang, TitledTexts[str]]
 
 
-def catalogue(path: Path) -> Texts:
+def load_catalog(path: Path) -> Texts:
     """Load a catalog as a mapping from key to text for each language.
 
     Untranslated and fuzzy entries are missing from the English mapping, which makes a test fail.

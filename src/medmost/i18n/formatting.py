@@ -14,7 +14,7 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.i18n.names import Lang, duration, kind_name, parse, system_name
 from medmost.i18n.texts import TEXTS
 
-LONGEST = 2000
+MAX_DIFF_CHARS = 2000
 """Maximum length for a character-level diff. Longer diffs are too slow to compute and hard to read."""
 
 
@@ -36,7 +36,7 @@ _LOOKALIKE_CHARACTERS: Final = {
 }
 
 
-Piece = tuple[str, bool]
+DiffFragment = tuple[str, bool]
 """A text fragment, and whether it differs from the other side's value."""
 
 
@@ -46,7 +46,7 @@ def as_text(value: Any) -> str:
     return value if isinstance(value, str) else orjson.dumps(value, option=orjson.OPT_INDENT_2).decode()
 
 
-def in_words(value: Any, codes: Mapping[str, str], lang: Lang) -> str:
+def format_value(value: Any, codes: Mapping[str, str], lang: Lang) -> str:
     """Format a canonical value for display. In Russian, codes become labels and dates become DD.MM.YYYY."""
     if lang == "ru" and isinstance(value, str):
         if value in codes:
@@ -60,24 +60,24 @@ def in_words(value: Any, codes: Mapping[str, str], lang: Lang) -> str:
         ]
     if isinstance(value, list) and value and all(isinstance(row, dict) for row in value):
         return "\n".join(
-            " · ".join(in_words(cell, codes, lang) for cell in row.values() if cell) for row in value
+            " · ".join(format_value(cell, codes, lang) for cell in row.values() if cell) for row in value
         )
     return as_text(value)
 
 
-def compared(value: Any, other: Any) -> list[Piece]:
+def compared(value: Any, other: Any) -> list[DiffFragment]:
     """Split `value` into fragments and mark those that differ from `other`."""
     a, b = as_text(value), as_text(other)
-    if max(len(a), len(b)) > LONGEST:
+    if max(len(a), len(b)) > MAX_DIFF_CHARS:
         return [(a, a != b)]
-    pieces: list[Piece] = []
+    pieces: list[DiffFragment] = []
     for opcode, start, end, _, _ in SequenceMatcher(None, a, b, autojunk=False).get_opcodes():
         if start != end:
             pieces.append((a[start:end], opcode != "equal"))
     return pieces
 
 
-def look_alike(parts: Sequence[Piece]) -> list[str]:
+def look_alike(parts: Sequence[DiffFragment]) -> list[str]:
     """Return message keys for differences that are hard to see.
 
     These are Latin letters in Cyrillic text and variants of the hyphen and the space.

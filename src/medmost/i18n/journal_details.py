@@ -11,7 +11,7 @@ from medmost.i18n.texts import TEXTS, stage_name
 
 FieldName = Callable[[str, str], str]
 """Returns the title for a kind and field. If the kind is empty, it uses any kind that has the field."""
-MOST_NAMED: Final = 3
+MAX_LISTED_RECORDS: Final = 3
 """Maximum number of records to list individually. Additional records are only counted."""
 _PAIR_SUMMARY: Final = re.compile(r"(\w+) g-?\d+ e-?\d+")
 _HIDDEN_KEYS: Final = frozenset(
@@ -43,8 +43,8 @@ def details(
                 f"№ {pair} ({state})" if (state := _state_label(str(summary), texts)) else f"№ {pair}"
                 for pair, summary in value.items()
             ]
-            overflow = f" (+{len(labels) - MOST_NAMED})" if len(labels) > MOST_NAMED else ""
-            return ", ".join(labels[:MOST_NAMED]) + overflow
+            overflow = f" (+{len(labels) - MAX_LISTED_RECORDS})" if len(labels) > MAX_LISTED_RECORDS else ""
+            return ", ".join(labels[:MAX_LISTED_RECORDS]) + overflow
         if name in ("kind", "kinds"):
             return kind_name(str(value), lang, titles)
         if name in ("system", "systems", "side"):

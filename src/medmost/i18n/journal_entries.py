@@ -18,7 +18,7 @@ _BLOCKED_STATES: Final = ("invalid", "ambiguous", "quarantined", "refused", "con
 _HIDDEN_KEYS: Final = ("pairs", "side", "read", "new", "conflict")
 
 
-class StoryStep(msgspec.Struct, frozen=True, kw_only=True):
+class HistoryStep(msgspec.Struct, frozen=True, kw_only=True):
     """One journal entry in a record's history.
 
     Attributes:
@@ -36,14 +36,14 @@ class StoryStep(msgspec.Struct, frozen=True, kw_only=True):
     more: list[tuple[str, str]]
 
 
-def story_of(
+def record_history(
     entries: Sequence[Mapping[str, Any]], pair: int, lang: Lang, field_name: FieldName = lambda _, name: name
-) -> list[StoryStep]:
+) -> list[HistoryStep]:
     """Return a record's history, newest entry first. Each step includes its correlation ID."""
     return [_step(entry, str(pair), lang, field_name) for entry in reversed(entries)]
 
 
-def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName) -> StoryStep:
+def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName) -> HistoryStep:
     texts = TEXTS[lang]
     summary = _PAIR_SUMMARY.match(str(entry.get("pairs", {}).get(pair, "")))
     state = summary["state"] if summary else ""
@@ -57,7 +57,7 @@ def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName
         if write_succeeded
         else ""
     )
-    return StoryStep(
+    return HistoryStep(
         at=entry["at"],
         what=act_name(entry, lang),
         who=str(entry.get("actor", "")),

@@ -34,7 +34,7 @@ def kind_name(kind: str, lang: Lang, titles: Titles = MappingProxyType({})) -> s
     return (_KINDS.get(kind) or titles.get(kind) or (kind, kind))[lang == "en"]
 
 
-def moment(at: datetime, lang: Lang) -> str:
+def format_moment(at: datetime, lang: Lang) -> str:
     """Format a time in the Moscow time zone, to the second."""
     local = at.astimezone(MOSCOW)
     return local.strftime("%d.%m.%Y %H:%M:%S МСК" if lang == "ru" else "%Y-%m-%d %H:%M:%S Moscow time")

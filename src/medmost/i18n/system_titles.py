@@ -1,7 +1,7 @@
 """Display titles of the two systems, which can be replaced if a deployment connects other systems.
 
-Built-in texts refer to Gosuslugi and EMIAS. `titled` substitutes the titles from the system files. A process
-uses only one configuration, so the titles are global to the process.
+Built-in texts refer to Gosuslugi and EMIAS. `apply_system_titles` substitutes the titles from the system
+files. A process uses only one configuration, so the titles are global to the process.
 """
 
 from __future__ import annotations
@@ -18,23 +18,23 @@ _ENGLISH = {Side.GOSUSLUGI: re.compile(r"\bGosuslugi\b"), Side.EMIAS: re.compile
 Text = TypeVar("Text", bound=str | tuple[str, str])
 
 
-def call_systems(titles: Mapping[Side, tuple[str, str]]) -> None:
+def set_system_titles(titles: Mapping[Side, tuple[str, str]]) -> None:
     """Set the Russian and English titles of the systems. A side that is omitted gets its default title."""
     SYSTEM_NAMES.update(_DEFAULT_TITLES | dict(titles))
 
 
-def own_title(side: str) -> tuple[str, str] | None:
+def custom_title(side: str) -> tuple[str, str] | None:
     """Return the custom title of a side, or None if it has the default title."""
     return None if SYSTEM_NAMES[side] == _DEFAULT_TITLES[side] else SYSTEM_NAMES[side]
 
 
-def titled(text: str) -> str:
+def apply_system_titles(text: str) -> str:
     """Replace the default system names in `text` with the configured titles.
 
     Use this only for medmost's own texts, because a record's value can also contain a name such as EMIAS.
     """
     for side in Side:
-        if own_title(side) is not None:
+        if custom_title(side) is not None:
             text = _with_title(text, side)
     return text
 
@@ -47,14 +47,18 @@ def _with_title(text: str, side: Side) -> str:
 
 
 class TitledTexts(Mapping[str, Text]):
-    """A mapping from key to text that applies `titled` on every lookup."""
+    """A mapping from key to text that applies `apply_system_titles` on every lookup."""
 
     def __init__(self, texts: Mapping[str, Text]) -> None:
         self._texts = texts
 
     def __getitem__(self, name: str) -> Text:
         text: Any = self._texts[name]
-        result: Any = titled(text) if isinstance(text, str) else (titled(text[0]), titled(text[1]))
+        result: Any = (
+            apply_system_titles(text)
+            if isinstance(text, str)
+            else (apply_system_titles(text[0]), apply_system_titles(text[1]))
+        )
         return result  # type: ignore[no-any-return]  # same type as the stored text
 
     def __iter__(self) -> Iterator[str]:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from medmost.i18n.catalog import catalogue
+from medmost.i18n.catalog import load_catalog
 from medmost.i18n.names import Lang
 
 _FOLDER: Final = Path(__file__).parent / "locale"
-TEXTS: Final = catalogue(_FOLDER / "pages.po")
-CITIZEN: Final = catalogue(_FOLDER / "citizen.po")
+TEXTS: Final = load_catalog(_FOLDER / "pages.po")
+CITIZEN: Final = load_catalog(_FOLDER / "citizen.po")
 
 
 def stage_name(stage: str, lang: Lang) -> str:

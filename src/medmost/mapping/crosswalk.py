@@ -20,7 +20,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values.parse import plain_number
 from medmost.files.access import reason
 from medmost.files.spreadsheets import Line, Table, TableError, corruption_of, plain_name, read_table
-from medmost.files.yaml_source import Located
+from medmost.files.yaml_source import YamlSource
 from medmost.mapping.language import CodeRule, FieldRule, Forms, KindRule, RowField, Wire
 
 OURS = Path(__file__).parent / "crosswalks"
@@ -146,7 +146,7 @@ def _row(
     return code, CodeRule(gosuslugi=wire_by_side["gosuslugi"], emias=wire_by_side["emias"])
 
 
-def with_codes(rule: KindRule, located: Located, tables: Mapping[str, Crosswalk]) -> KindRule:
+def with_codes(rule: KindRule, located: YamlSource, tables: Mapping[str, Crosswalk]) -> KindRule:
     """Return the rule with its crosswalk references resolved. Raises Fatal if a table does not exist."""
     fields = [
         _filled(field, located, f"$.fields[{number}]", tables) for number, field in enumerate(rule.fields)
@@ -154,7 +154,7 @@ def with_codes(rule: KindRule, located: Located, tables: Mapping[str, Crosswalk]
     return msgspec.structs.replace(rule, fields=tuple(fields))
 
 
-def _filled(field: FieldRule, located: Located, where: str, tables: Mapping[str, Crosswalk]) -> FieldRule:
+def _filled(field: FieldRule, located: YamlSource, where: str, tables: Mapping[str, Crosswalk]) -> FieldRule:
     rows = tuple(
         _with_table(row, located, f"{where}.rows[{number}]", tables) for number, row in enumerate(field.rows)
     )
@@ -162,7 +162,7 @@ def _filled(field: FieldRule, located: Located, where: str, tables: Mapping[str,
     return msgspec.structs.replace(filled, rows=rows) if rows else filled
 
 
-def _with_table(field: F, located: Located, where: str, tables: Mapping[str, Crosswalk]) -> F:
+def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, Crosswalk]) -> F:
     name = field.crosswalk
     if name is None:
         return field

@@ -16,8 +16,8 @@ from msgspec import Meta
 
 from medmost.domain.kinds import Owner, Style
 from medmost.domain.record import Side
-from medmost.files.validation import understood
-from medmost.files.yaml_source import Located
+from medmost.files.validation import validate_file
+from medmost.files.yaml_source import YamlSource
 from medmost.mapping.overlay import layered
 
 Wire = str | int | bool
@@ -209,18 +209,18 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         return tuple(name.strip() for name in self.fhir.split(","))
 
 
-def load_rules(path: Path, *below: Path) -> tuple[KindRule, Located]:
+def load_rules(path: Path, *below: Path) -> tuple[KindRule, YamlSource]:
     """Parse a mapping file, or raise Fatal ``MM-MAP-…`` with the file, line, field and allowed values.
 
     `below` lists the other files for the same kind, nearest first. A file that uses ``extends`` is merged
     with the next one.
     """
     located = _located(path, below)
-    return understood(located, KindRule), located
+    return validate_file(located, KindRule), located
 
 
-def _located(path: Path, below: tuple[Path, ...]) -> Located:
-    located = Located(path)
+def _located(path: Path, below: tuple[Path, ...]) -> YamlSource:
+    located = YamlSource(path)
     if "extends" in located.plain and below:
         return layered(located, _located(below[0], below[1:]))
     return located

@@ -12,7 +12,7 @@ import msgspec
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
-from medmost.files.yaml_source import Located
+from medmost.files.yaml_source import YamlSource
 from medmost.mapping.checks.run import KindChecker, family
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.crosswalk import Crosswalk, load_crosswalks, with_codes
@@ -71,7 +71,7 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
         files,
         key=lambda name: (BUILTIN_KINDS.index(name) if name in BUILTIN_KINDS else len(BUILTIN_KINDS), name),
     )
-    loaded: dict[str, tuple[KindMapping, Located]] = {}
+    loaded: dict[str, tuple[KindMapping, YamlSource]] = {}
     errors = [_duplicate_file_error(path) for path in own if files.get(path.stem, path) != path]
     try:
         tables = load_crosswalks(folders.own)
@@ -110,7 +110,7 @@ def _load(
     tables: Mapping[str, Crosswalk],
     below: tuple[Path, ...],
     folders: KindFolders | None = None,
-) -> tuple[KindMapping, Located]:
+) -> tuple[KindMapping, YamlSource]:
     rule, located = load_rules(path, *below)
     rule = with_canonical_times(rule)
     folders = folders or KindFolders()

@@ -12,17 +12,17 @@ from typing import Any
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH
-from medmost.files.yaml_source import Located
+from medmost.files.yaml_source import YamlSource
 
 _NAMED = ("fields", "rows")
 """The lists whose items are merged by name."""
 _MEMBER = re.compile(r"\.(fields|rows)\[(\d+)\]")
 
 
-class Layered(Located):
-    """An overlay and its base file, presented as a single `yaml_lines.Located`."""
+class Layered(YamlSource):
+    """An overlay and its base file, presented as a single `yaml_lines.YamlSource`."""
 
-    def __init__(self, over: Located, base: Located) -> None:
+    def __init__(self, over: YamlSource, base: YamlSource) -> None:
         self.path = over.path
         self._over, self._base = over, base
         own = {name: value for name, value in over.plain.items() if name != "extends"}
@@ -47,7 +47,7 @@ class Layered(Located):
         over = self._in(self._over, path)
         return over is not None and self._over.has(over)
 
-    def _in(self, file: Located, path: str) -> str | None:
+    def _in(self, file: YamlSource, path: str) -> str | None:
         """Translate a merged path to a path in `file`. Return None if the file does not have the field."""
         prefix, merged, part = "$", self.plain, file.plain
         position = 1
@@ -67,7 +67,7 @@ class Layered(Located):
         return prefix + path[position:]
 
 
-def layered(over: Located, base: Located) -> Layered:
+def layered(over: YamlSource, base: YamlSource) -> Layered:
     """Merge `over` into `base`. Raises Fatal MM-MAP-RULE if `extends` refers to a different kind."""
     expected = base.path.stem
     if over.plain["extends"] != expected:
@@ -83,7 +83,7 @@ def layered(over: Located, base: Located) -> Layered:
     return Layered(over, base)
 
 
-def _wrong_base_error(over: Located, expected: str) -> Fatal:
+def _wrong_base_error(over: YamlSource, expected: str) -> Fatal:
     return over.wrong(
         "MM-MAP-RULE",
         over.line("$.extends"),

@@ -13,9 +13,9 @@ from typing import Protocol
 
 import msgspec
 
-ENVELOPE = 100
+MAX_REFS_PER_MESSAGE = 100
 """Maximum number of references per message. Sending them individually costs a broker 20 times as much."""
-SCHEMA = 1
+SCHEMA_VERSION = 1
 TOPICS = ("deliver.gosuslugi", "deliver.emias")
 
 
@@ -93,17 +93,17 @@ class _Envelope(msgspec.Struct, forbid_unknown_fields=True):
 _decoder = msgspec.json.Decoder(_Envelope)
 
 
-def envelopes(refs: Sequence[int]) -> list[bytes]:
-    """Encode references as message bodies of at most `ENVELOPE` references each."""
+def encode_messages(refs: Sequence[int]) -> list[bytes]:
+    """Encode references as message bodies of at most `MAX_REFS_PER_MESSAGE` references each."""
     return [
-        msgspec.json.encode(_Envelope(SCHEMA, list(refs[start : start + ENVELOPE])))
-        for start in range(0, len(refs), ENVELOPE)
+        msgspec.json.encode(_Envelope(SCHEMA_VERSION, list(refs[start : start + MAX_REFS_PER_MESSAGE])))
+        for start in range(0, len(refs), MAX_REFS_PER_MESSAGE)
     ]
 
 
-def opened(body: bytes) -> list[int]:
+def decode_message(body: bytes) -> list[int]:
     """Decode a message body into references. Raise ValueError if it does not match the current schema."""
     envelope = _decoder.decode(body)
-    if envelope.v != SCHEMA or len(envelope.refs) > ENVELOPE:
+    if envelope.v != SCHEMA_VERSION or len(envelope.refs) > MAX_REFS_PER_MESSAGE:
         raise ValueError(f"invalid envelope: schema {envelope.v}, {len(envelope.refs)} references")
     return envelope.refs

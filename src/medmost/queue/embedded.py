@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 
 
-class Doorbell:
+class Wakeup:
     """A set of wake-up signals, one for each topic."""
 
     def __init__(self) -> None:
@@ -36,7 +36,7 @@ class Doorbell:
             if topic in self._forwards:
                 self._event(self._forwards[topic]).set()
 
-    def ring_all(self) -> None:
+    def notify_shutdown(self) -> None:
         """Wake all waiters once for shutdown, including those on topics that are first used later."""
         self._shutting_down = True
         for event in self._events.values():

@@ -5,7 +5,7 @@ from __future__ import annotations
 from medmost.domain.errors import Fatal, Transient
 
 
-def broker_lost(broker: str, reason: str) -> Transient:
+def broker_unavailable(broker: str, reason: str) -> Transient:
     return Transient(
         "MM-QUEUE-LOST",
         f"{broker} не отвечает ({reason}): доставка идёт прямо из базы состояния, ничего не теряется",

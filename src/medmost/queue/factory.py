@@ -9,7 +9,7 @@ from medmost.domain.errors import Fatal
 from medmost.queue.contract import Queue
 
 
-def queue_at(url: str, *, prefix: str, ca: str = "", sasl: str = "SCRAM-SHA-512") -> Queue | None:
+def create_queue(url: str, *, prefix: str, ca: str = "", sasl: str = "SCRAM-SHA-512") -> Queue | None:
     """Create the queue for `url`. Return None for the embedded queue, which is the delivery table itself.
 
     A broker's client library is imported only if that broker is used.

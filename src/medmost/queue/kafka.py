@@ -21,12 +21,19 @@ import structlog
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.errors import CommitFailedError, IllegalStateError, RebalanceInProgressError
 
-from medmost.queue.contract import envelopes, opened
-from medmost.queue.errors import broker_lost
-from medmost.queue.kafka_topics import FAILS, NAME, connection, declare, explained, trouble
+from medmost.queue.contract import decode_message, encode_messages
+from medmost.queue.errors import broker_unavailable
+from medmost.queue.kafka_topics import (
+    CLIENT_ERRORS,
+    NAME,
+    connection_settings,
+    diagnose_error,
+    ensure_topics,
+    trouble,
+)
 
 log = structlog.get_logger()
-DEADLINE = 10.0
+TIMEOUT_SECONDS = 10.0
 SESSION_SECONDS = 10.0
 """Session timeout. If a consumer sends no heartbeat for this long, its partitions are reassigned."""
 PARTITIONS = 12
@@ -46,7 +53,7 @@ class Kafka:
         context: ssl.SSLContext | None = None,
         mechanism: str = "SCRAM-SHA-512",
         partitions: int = PARTITIONS,
-        deadline: float = DEADLINE,
+        deadline: float = TIMEOUT_SECONDS,
     ) -> None:
         self._timeout_seconds = deadline
         self._prefix, self._partitions = prefix, partitions
@@ -61,7 +68,7 @@ class Kafka:
 
     def use_address(self, url: str) -> None:
         """Use `url` and its credentials for new connections. Existing connections stay open."""
-        self._client_settings = connection(url, self._context, self._mechanism)
+        self._client_settings = connection_settings(url, self._context, self._mechanism)
 
     async def prepare(self) -> None:
         await self._get_producer()
@@ -74,11 +81,11 @@ class Kafka:
         bodies = [
             (partition, body)
             for partition, partition_refs in by_partition.items()
-            for body in envelopes(partition_refs)
+            for body in encode_messages(partition_refs)
         ]
         try:
             await asyncio.wait_for(_send_all(producer, name, bodies), self._timeout_seconds)
-        except (*FAILS, AssertionError) as error:
+        except (*CLIENT_ERRORS, AssertionError) as error:
             # aiokafka asserts that the partition exists. A deleted and recreated topic may have too few.
             await self._close_producer()
             raise trouble(error) from error
@@ -99,7 +106,7 @@ class Kafka:
         )
         try:
             await asyncio.wait_for(consumer.start(), self._timeout_seconds + SESSION_SECONDS)
-        except FAILS as error:
+        except CLIENT_ERRORS as error:
             await _stop(consumer, self._timeout_seconds)
             raise trouble(error) from error
         return KafkaConsumer(consumer, self, f"{self._prefix}.dead", self._timeout_seconds)
@@ -110,7 +117,7 @@ class Kafka:
             await asyncio.wait_for(
                 (await self._get_producer()).send_and_wait(topic, body), self._timeout_seconds
             )
-        except FAILS as error:
+        except CLIENT_ERRORS as error:
             raise trouble(error) from error
 
     async def close(self) -> None:
@@ -124,7 +131,7 @@ class Kafka:
         async with self._connect_lock:
             if self._producer is None:
                 try:
-                    await declare(
+                    await ensure_topics(
                         self._client_settings, self._prefix, self._partitions, self._timeout_seconds
                     )
                     producer = AIOKafkaProducer(
@@ -134,8 +141,8 @@ class Kafka:
                         **self._client_settings,
                     )
                     await self._start_producer(producer)
-                except FAILS as error:
-                    raise await explained(self._client_settings, error) from error
+                except CLIENT_ERRORS as error:
+                    raise await diagnose_error(self._client_settings, error) from error
                 self._producer = producer
             return self._producer
 
@@ -162,10 +169,12 @@ class KafkaConsumer:
     async def take(self, timeout: float) -> KafkaBatch | None:
         """Fetch the available messages as one batch, which a single offset commit acknowledges."""
         try:
-            fetched = await self._consumer.getmany(timeout_ms=int(timeout * 1000), max_records=ENVELOPES)
+            fetched = await self._consumer.getmany(
+                timeout_ms=int(timeout * 1000), max_records=MAX_MESSAGES_PER_BATCH
+            )
             if not fetched and await self._is_topic_missing():
-                raise broker_lost(NAME, "the topic no longer exists")
-        except FAILS as error:
+                raise broker_unavailable(NAME, "the topic no longer exists")
+        except CLIENT_ERRORS as error:
             raise trouble(error) from error
         refs: list[int] = []
         first_offsets: dict[TopicPartition, int] = {}
@@ -174,7 +183,7 @@ class KafkaConsumer:
             first_offsets[partition], next_offsets[partition] = messages[0].offset, messages[-1].offset + 1
             for message in messages:
                 try:
-                    refs += opened(message.value or b"")
+                    refs += decode_message(message.value or b"")
                 except ValueError as error:
                     log.error(
                         "dead-lettering an invalid queue message",
@@ -198,7 +207,7 @@ class KafkaConsumer:
         await _stop(self._consumer, self._timeout_seconds)
 
 
-ENVELOPES = 20
+MAX_MESSAGES_PER_BATCH = 20
 """Maximum messages per batch. This is a few seconds of work, so losing it in a rebalance is harmless."""
 
 
@@ -236,12 +245,12 @@ class KafkaBatch:
 
     async def _await_commit(self, commit: Awaitable[None]) -> None:
         try:
-            await asyncio.wait_for(commit, DEADLINE)
+            await asyncio.wait_for(commit, TIMEOUT_SECONDS)
         except (CommitFailedError, IllegalStateError, RebalanceInProgressError) as error:
             log.info(
                 "Kafka partitions were reassigned, skipping the offset commit", error=type(error).__name__
             )
-        except FAILS as error:
+        except CLIENT_ERRORS as error:
             raise trouble(error) from error
 
 
@@ -254,5 +263,5 @@ async def _send_all(producer: AIOKafkaProducer, topic: str, bodies: Sequence[tup
 
 async def _stop(client: AIOKafkaProducer | AIOKafkaConsumer, deadline: float) -> None:
     """Stop a client, ignoring connection errors and timeouts."""
-    with suppress(*FAILS):
+    with suppress(*CLIENT_ERRORS):
         await asyncio.wait_for(client.stop(), deadline)

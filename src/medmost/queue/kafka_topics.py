@@ -27,7 +27,7 @@ from aiokafka.errors import (
 
 from medmost.domain.errors import Transient
 from medmost.queue.contract import TOPICS
-from medmost.queue.errors import access_denied, broker_lost, queue_full
+from medmost.queue.errors import access_denied, broker_unavailable, queue_full
 
 log = structlog.get_logger()
 NAME = "Kafka"
@@ -42,7 +42,7 @@ _ACCESS_ERRORS = (
     TopicAuthorizationFailedError,
     GroupAuthorizationFailedError,
 )
-FAILS = (KafkaError, ConnectionError, TimeoutError, OSError)
+CLIENT_ERRORS = (KafkaError, ConnectionError, TimeoutError, OSError)
 _FULL_ERROR_PREFIXES = (
     "RecordListTooLarge",
     "PolicyViolation",
@@ -53,7 +53,7 @@ _FULL_ERROR_PREFIXES = (
 """Name prefixes of the errors that a broker returns if it cannot accept more messages."""
 
 
-async def declare(settings: Mapping[str, Any], prefix: str, partitions: int, deadline: float) -> None:
+async def ensure_topics(settings: Mapping[str, Any], prefix: str, partitions: int, deadline: float) -> None:
     """Create missing topics and partitions, with as much replication as the number of brokers allows."""
     admin = AIOKafkaAdminClient(request_timeout_ms=int(deadline * 1000), **settings)
     try:
@@ -78,7 +78,7 @@ async def declare(settings: Mapping[str, Any], prefix: str, partitions: int, dea
             admin, await admin.describe_topics([name for name in names if name in existing]), partitions
         )
     finally:
-        with suppress(*FAILS):
+        with suppress(*CLIENT_ERRORS):
             await asyncio.wait_for(admin.close(), deadline)
 
 
@@ -118,7 +118,7 @@ def _topic_configs(replicas: int) -> dict[str, str]:
     }
 
 
-def connection(url: str, context: ssl.SSLContext | None, mechanism: str) -> dict[str, Any]:
+def connection_settings(url: str, context: ssl.SSLContext | None, mechanism: str) -> dict[str, Any]:
     """Return the connection settings shared by all clients of the cluster at `url`."""
     parts = urlsplit(url)
     credentials, _, hosts = parts.netloc.rpartition("@")
@@ -139,7 +139,7 @@ def _with_default_port(address: str) -> str:
     return address if urlsplit(f"//{address}").port else f"{address.rstrip(':')}:{PORT}"
 
 
-async def explained(settings: Mapping[str, Any], error: BaseException) -> Transient:
+async def diagnose_error(settings: Mapping[str, Any], error: BaseException) -> Transient:
     """Translate a connection error like `trouble`, but detect authentication failures.
 
     aiokafka does not report why it could not connect to any broker. If SASL is configured, connect to one
@@ -150,7 +150,7 @@ async def explained(settings: Mapping[str, Any], error: BaseException) -> Transi
         options = {name: value for name, value in settings.items() if name != "bootstrap_servers"}
         try:
             (await create_conn(host, port, request_timeout_ms=5000, **options)).close()
-        except FAILS as reason:
+        except CLIENT_ERRORS as reason:
             return trouble(reason)
     return trouble(error)
 
@@ -161,4 +161,4 @@ def trouble(error: BaseException) -> Transient:
         return access_denied(NAME)
     if type(error).__name__.startswith(_FULL_ERROR_PREFIXES):
         return queue_full(NAME)
-    return broker_lost(NAME, type(error).__name__)
+    return broker_unavailable(NAME, type(error).__name__)

@@ -33,21 +33,21 @@ from aio_pika.exceptions import (
 )
 from yarl import URL
 
-from medmost.queue.contract import TOPICS, envelopes, opened
-from medmost.queue.errors import access_denied, broker_lost, queue_full, wrong_topology
+from medmost.queue.contract import TOPICS, decode_message, encode_messages
+from medmost.queue.errors import access_denied, broker_unavailable, queue_full, wrong_topology
 
 log = structlog.get_logger()
 NAME = "RabbitMQ"
-DEADLINE = 10.0
+TIMEOUT_SECONDS = 10.0
 """Timeout for a single broker operation, in seconds."""
-HEARTBEAT = 15
+HEARTBEAT_SECONDS = 15
 PREFETCH = 20
 DELIVERY_LIMIT = 10
 MAX_LENGTH = 10_000
 """Maximum messages per queue. The broker rejects any more, and their deliveries wait in the database."""
-LOOK_SECONDS = 10.0
+IDLE_CHECK_SECONDS = 10.0
 """Idle time after which a consumer checks that its queue exists. A broker that lost it reports no error."""
-REFUSED = 403
+ACCESS_REFUSED_CODE = 403
 _CONNECTION_ERRORS = (
     AMQPError,
     ChannelInvalidStateError,
@@ -69,7 +69,7 @@ class RabbitMQ:
         prefix: str = "medmost",
         context: ssl.SSLContext | None = None,
         max_length: int = MAX_LENGTH,
-        deadline: float = DEADLINE,
+        deadline: float = TIMEOUT_SECONDS,
     ) -> None:
         self._timeout_seconds = deadline
         self._context = context
@@ -85,7 +85,7 @@ class RabbitMQ:
 
     def use_address(self, url: str) -> None:
         """Use `url` and its credentials for new connections. Existing connections stay open."""
-        self._url = URL(url).update_query(heartbeat=HEARTBEAT)
+        self._url = URL(url).update_query(heartbeat=HEARTBEAT_SECONDS)
 
     async def prepare(self) -> None:
         await self._get_exchange()
@@ -101,7 +101,7 @@ class RabbitMQ:
                 mandatory=True,
                 timeout=self._timeout_seconds,
             )
-            for body in envelopes(refs)
+            for body in encode_messages(refs)
         ]
         results = await asyncio.gather(*confirmations, return_exceptions=True)
         failed = [result for result in results if isinstance(result, BaseException)]
@@ -113,7 +113,7 @@ class RabbitMQ:
         if not isinstance(error, _CONNECTION_ERRORS):
             raise error
         await self._close_publisher()  # the next call reconnects and declares any missing queue again
-        raise broker_lost(NAME, type(error).__name__) from error
+        raise broker_unavailable(NAME, type(error).__name__) from error
 
     async def consume(self, topic: str) -> RabbitConsumer:
         connection = await self._connect()
@@ -126,7 +126,7 @@ class RabbitMQ:
             await consumer.begin()
         except _CONNECTION_ERRORS as error:
             await _close_connection(connection, self._timeout_seconds)
-            raise broker_lost(NAME, type(error).__name__) from error
+            raise broker_unavailable(NAME, type(error).__name__) from error
         except BaseException:
             await _close_connection(connection, self._timeout_seconds)
             raise
@@ -142,9 +142,9 @@ class RabbitMQ:
         except (AuthenticationError, ProbableAuthenticationError) as error:
             raise access_denied(NAME) from error
         except _CONNECTION_ERRORS as error:
-            if f"{REFUSED}" in str(error):
+            if f"{ACCESS_REFUSED_CODE}" in str(error):
                 raise access_denied(NAME) from error
-            raise broker_lost(NAME, type(error).__name__) from error
+            raise broker_unavailable(NAME, type(error).__name__) from error
 
     async def _get_exchange(self) -> AbstractExchange:
         async with self._connect_lock:
@@ -160,7 +160,7 @@ class RabbitMQ:
                 self._exchange = await self._declare(channel)
             except _CONNECTION_ERRORS as error:
                 await self._close_publisher()
-                raise broker_lost(NAME, type(error).__name__) from error
+                raise broker_unavailable(NAME, type(error).__name__) from error
             except BaseException:
                 await self._close_publisher()
                 raise
@@ -240,17 +240,17 @@ class RabbitConsumer:
         end = loop.time() + timeout
         while True:
             if self._connection.is_closed or self._channel.is_closed:
-                raise broker_lost(NAME, "connection closed")
+                raise broker_unavailable(NAME, "connection closed")
             try:
                 message = await asyncio.wait_for(self._received.get(), max(0.0, end - loop.time()))
             except TimeoutError:
                 self._idle_seconds += timeout
-                if self._idle_seconds >= LOOK_SECONDS:
+                if self._idle_seconds >= IDLE_CHECK_SECONDS:
                     await self._check_queue_exists()
                 return None
             self._idle_seconds = 0.0
             try:
-                return RabbitBatch(opened(message.body), message)
+                return RabbitBatch(decode_message(message.body), message)
             except ValueError as error:
                 log.error(
                     "dead-lettering an invalid queue message",
@@ -264,7 +264,7 @@ class RabbitConsumer:
         try:
             await self._channel.declare_queue(self._queue.name, passive=True, timeout=self._timeout_seconds)
         except _CONNECTION_ERRORS as error:
-            raise broker_lost(NAME, type(error).__name__) from error
+            raise broker_unavailable(NAME, type(error).__name__) from error
 
     async def close(self) -> None:
         await _close_connection(self._connection, self._timeout_seconds)
@@ -286,7 +286,7 @@ async def _await_ack(acknowledgment: Any) -> None:
     try:
         await acknowledgment
     except _CONNECTION_ERRORS as error:
-        raise broker_lost(NAME, type(error).__name__) from error
+        raise broker_unavailable(NAME, type(error).__name__) from error
 
 
 async def _close_connection(connection: AbstractConnection, timeout_seconds: float) -> None:

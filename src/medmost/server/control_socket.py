@@ -16,9 +16,9 @@ from typing import Any
 import orjson
 
 from medmost.domain.errors import MedmostError
-from medmost.files.access import unusable
+from medmost.files.access import to_file_error
 from medmost.operations.progress import Operate
-from medmost.terminal.control_client import LINE_LIMIT, SOCKET, message_line, way_to_socket
+from medmost.terminal.control_client import LINE_LIMIT, SOCKET, message_line, short_socket_path
 
 LAST_SECONDS = 2.0
 
@@ -53,7 +53,7 @@ async def serve_control(folder: Path, operate: Operate) -> AsyncIterator[None]:
             with contextlib.suppress(OSError):
                 await writer.wait_closed()
 
-    with way_to_socket(folder) as socket_path:
+    with short_socket_path(folder) as socket_path:
         server = await asyncio.start_unix_server(client, path=str(socket_path), limit=LINE_LIMIT)
         path.chmod(0o600)
         try:
@@ -87,7 +87,7 @@ async def _answer(request: dict[str, Any], writer: asyncio.StreamWriter, operate
     except MedmostError as error:
         say({"error": [error.code, error.ru, error.en]})
     except OSError as error:
-        storage_error = unusable(error)
+        storage_error = to_file_error(error)
         if storage_error is None:
             raise
         say({"error": [storage_error.code, storage_error.ru, storage_error.en]})

@@ -15,21 +15,21 @@ import structlog
 from medmost.app import App, status_events
 from medmost.domain.record import Side
 from medmost.features.documents.dry_run import PlannedDocuments
-from medmost.features.insurance.checker import Witness
-from medmost.features.insurance.client import insurance_register
+from medmost.features.insurance.checker import PolicyChecker
+from medmost.features.insurance.client import create_ferzl_client
 from medmost.features.journal.anchoring import Anchoring
-from medmost.features.keys.secret_reload import SecretRenewal
+from medmost.features.keys.secret_reload import SecretReloader
 from medmost.features.links.bulk_import import link_waiting
 from medmost.features.notifications.forwarding import forward_events
 from medmost.features.notifications.self_checks import beat, certificate_events, disk_event
 from medmost.features.runs.scheduler import run_requested_jobs
-from medmost.features.stages.monitor import Trials
-from medmost.features.stages.pauses import end_pauses
+from medmost.features.stages.monitor import TrialMonitor
+from medmost.features.stages.pauses import end_expired_pauses
 from medmost.features.status.collect import status
 from medmost.operations.progress import Operate
 from medmost.store.controls import stages
 from medmost.store.history import counters, throughput
-from medmost.store.sizes import at_a_glance
+from medmost.store.sizes import size_metrics
 from medmost.sync.outbound.smev_replies import SmevReplyConsumer
 
 log = structlog.get_logger()
@@ -54,11 +54,11 @@ def jobs(
         app.engine.run(stop, roles),
         app.agreed.keep(stop),
         save_throughput(app, stop),
-        SecretRenewal(app).keep(stop, tells="notify" in roles),
+        SecretReloader(app).keep(stop, tells="notify" in roles),
     ]
     if "schedule" in roles:
         coroutines += [
-            Trials(app.engine, app.config.gate).run(stop),
+            TrialMonitor(app.engine, app.config.gate).run(stop),
             end_pauses_in_time(app, stop),
             link_what_waits(app, stop),
             check_policies(app, stop),
@@ -81,9 +81,9 @@ def jobs(
 
 async def refresh_metrics(app: App, stop: asyncio.Event) -> None:
     """Update the metrics from the status and stored counters periodically, so that scrapes need no query."""
-    previous, sized_at = await app.database.read(counters.books), 0.0
+    previous, sized_at = await app.database.read(counters.totals), 0.0
     while not stop.is_set():
-        current = await app.database.read(counters.books)
+        current = await app.database.read(counters.totals)
         for (system, kind, account), number in current.items():
             if account not in ("delivered", "refusals"):
                 increase = number - previous.get((system, kind, account), 0)
@@ -92,7 +92,7 @@ async def refresh_metrics(app: App, stop: asyncio.Event) -> None:
         app.metrics.set_status(await status(app.engine))
         if app.context.clock.now() - sized_at >= SIZES_SECONDS:
             sized_at = app.context.clock.now()
-            app.metrics.set_sizes(await app.database.read(at_a_glance))
+            app.metrics.set_sizes(await app.database.read(size_metrics))
         await paused(stop, METRICS_SECONDS)
 
 
@@ -100,7 +100,7 @@ async def save_throughput(app: App, stop: asyncio.Event) -> None:
     """Save record counts and latencies every few seconds, and downsample old data."""
     downsampled_at = 0.0
     while not stop.is_set():
-        await paused(stop, throughput.STEP)
+        await paused(stop, throughput.BUCKET_SECONDS)
         if counts := app.pulse.take():
             await app.database.write(partial(throughput.add, counts=counts))
         if app.context.clock.now() - downsampled_at > THIN_SECONDS:
@@ -125,7 +125,7 @@ async def check_certificate_and_disk(app: App, stop: asyncio.Event) -> None:
 async def end_pauses_in_time(app: App, stop: asyncio.Event) -> None:
     """Resume sending when a timed pause expires."""
     while not stop.is_set():
-        if over := await end_pauses(app):
+        if over := await end_expired_pauses(app):
             log.info("pause expired, sending resumed", of=over)
         await paused(stop, PAUSES_SECONDS)
 
@@ -151,11 +151,11 @@ async def take_event_answers(app: App, stop: asyncio.Event) -> None:
 
 async def check_policies(app: App, stop: asyncio.Event) -> None:
     """Verify the policies of linked patients against FERZL, if it is configured."""
-    register, settings = insurance_register(app.config), app.config.systems.ferzl
+    register, settings = create_ferzl_client(app.config), app.config.systems.ferzl
     if register is not None:
         app.renewals.append(lambda fresh: register.renew_token(fresh.systems.ferzl))
         poller, leader = app.engine.pollers[Side.EMIAS], app.engine.leaders.leader_for("ferzl")
-        checker = Witness(
+        checker = PolicyChecker(
             app.context, app.database, poller, register, every=settings.every, per_minute=settings.per_minute
         )
         await checker.run(stop, leader)

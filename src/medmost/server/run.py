@@ -16,7 +16,7 @@ from typing import Any
 import structlog
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from medmost.app import TEMPLATES, App
+from medmost.app import TEMPLATES_DIR, App
 from medmost.auth.oidc import Provider
 from medmost.auth.sessions import Auth
 from medmost.bootstrap import open_app
@@ -29,12 +29,12 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.features.booking.runner import Booking
 from medmost.features.citizen.service import Linking
-from medmost.features.documents.remd.callbacks import PATH, RegistryCalls
-from medmost.features.documents.remd.client import read_advice
+from medmost.features.documents.remd.callbacks import PATH, RemdEndpoint
+from medmost.features.documents.remd.client import load_error_actions
 from medmost.features.notifications.state import Event
-from medmost.features.status.approvals import standing_acts
+from medmost.features.status.approvals import pending_attention_items
 from medmost.features.status.collect import status
-from medmost.files.tempdir import delete_left_behind
+from medmost.files.tempdir import delete_abandoned_directories
 from medmost.operations.base import Attention
 from medmost.operations.progress import Operate, Progress
 from medmost.server.control_socket import serve_control
@@ -45,7 +45,7 @@ from medmost.sync.inbound.webhooks import STATUS
 from medmost.systems.connect import connect_login
 from medmost.systems.signing.certificates import read_certificate
 from medmost.systems.soap.envelope import Templates
-from medmost.web.ports import ConsolePorts, SoapDoor
+from medmost.web.ports import ConsolePorts, SoapHandler
 
 log = structlog.get_logger()
 CONTROL_ONLY_ONE = ("sync", "migrate", "audit")
@@ -69,7 +69,7 @@ async def open_once_key_is_there(config: Config) -> AsyncIterator[App]:
 
     After a power failure, all services start together, and an operator may have to unseal the vault.
     """
-    delete_left_behind()
+    delete_abandoned_directories()
     async with contextlib.AsyncExitStack() as stack:
         while True:
             try:
@@ -185,7 +185,7 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
         """Return the items that need attention, reusing the status if it was fetched in the last second."""
         just_now = bool(last) and time.monotonic() - last[0][0] < 1.0
         from_status = attention_of(last[0][1] if just_now else await told())
-        return from_status + await app.database.read(standing_acts)
+        return from_status + await app.database.read(pending_attention_items)
 
     async def alarm() -> None:
         """Notify the security officer that a user is viewing an unusually large number of records."""
@@ -223,18 +223,18 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
     )
 
 
-def registry_door(app: App) -> dict[str, SoapDoor]:
+def registry_door(app: App) -> dict[str, SoapHandler]:
     """Return the REMD callback endpoint, if any kind is sent to Gosuslugi as a REMD document."""
-    gosuslugi, templates_dir = app.config.systems.gosuslugi, app.config.folder / TEMPLATES
+    gosuslugi, templates_dir = app.config.systems.gosuslugi, app.config.folder / TEMPLATES_DIR
     if not gosuslugi.remd.url or "remd" not in gosuslugi.channels.values():
         return {}
     ring = partial(app.bell.ring, "deliver.gosuslugi")
     return {
-        PATH: RegistryCalls(
+        PATH: RemdEndpoint(
             app.context,
             app.database,
             Templates(templates_dir),
-            read_advice(templates_dir),
+            load_error_actions(templates_dir),
             ring,
             gosuslugi.remd.allow,
             [_certificate(app.config.folder, source) for source in gosuslugi.remd.trusted],
@@ -261,7 +261,7 @@ def provider_of(app: App) -> Provider | None:
 async def wake_on_stop(app: App, stop: asyncio.Event) -> None:
     """Wake all waiting tasks at shutdown so that they exit immediately."""
     await stop.wait()
-    app.bell.ring_all()
+    app.bell.notify_shutdown()
 
 
 KEY_SECONDS = 10.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-SAME_TIME = 1.0
+CLOCK_TOLERANCE_SECONDS = 1.0
 """Tolerance in seconds: a stored time may be this far in the future without implying a clock rollback."""
 
 

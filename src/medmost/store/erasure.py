@@ -13,18 +13,18 @@ from pathlib import Path
 import structlog
 
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.patient_key_file import PeopleFile, wrong_file
-from medmost.crypto.patient_keys import way_of
+from medmost.crypto.patient_key_file import PatientKeyFile, patient_keys_error
+from medmost.crypto.patient_keys import key_path_of
 from medmost.domain.identity import person_of
 from medmost.domain.record import BOTH, Fields
 from medmost.store import key_ring, settings
 from medmost.store.controls import bulk_proposals
 from medmost.store.records import pairs
-from medmost.store.transaction import Transaction, alone, ask_of
+from medmost.store.transaction import Transaction, lock_exclusive, query_in
 
-SINCE = "people.since"
+PATIENT_KEYS_SINCE = "people.since"
 """The setting that stores the time since which all patient data has been encrypted with per-patient keys."""
-PEOPLE = "people"
+PATIENT_KEYS_SETTING = "people"
 """The setting that identifies the patient key file of this database."""
 log = structlog.get_logger()
 _PAIR_STATEMENTS = (
@@ -46,7 +46,7 @@ _PATIENT_STATEMENTS = (
 def pairs_of(tx: Transaction, patients: Iterable[bytes]) -> dict[int, str]:
     """Return the kind of each pair that belongs to one of the patients, keyed by pair ID."""
     query = "SELECT id, kind FROM pair WHERE patient_index IN (?…) ORDER BY id"
-    return dict(ask_of(tx, query, (), sorted(patients)))
+    return dict(query_in(tx, query, (), sorted(patients)))
 
 
 def delete_rows(tx: Transaction, patients: Iterable[bytes]) -> None:
@@ -54,7 +54,7 @@ def delete_rows(tx: Transaction, patients: Iterable[bytes]) -> None:
 
     Nothing is decrypted, so this also works if their keys have already been destroyed.
     """
-    alone(tx)
+    lock_exclusive(tx)
     ids = sorted(pairs_of(tx, patients))
     for statement in _PAIR_STATEMENTS:
         tx.executemany(statement, [(id_,) for id_ in ids])
@@ -74,30 +74,32 @@ def erase(
     """
     patients = frozenset(patients)
     indexes = [*patients, *_holder_indexes(tx, cipher, patients)]
-    keep_out(tx, cipher, indexes)
-    bulk_proposals.forget_words(tx, cipher, patients)
+    add_erasure_markers(tx, cipher, indexes)
+    bulk_proposals.delete_free_text(tx, cipher, patients)
     delete_rows(tx, patients)
     key_paths = []
     if cipher.people is not None:
         stable_indexes = [cipher.steady(patient) for patient in patients]
-        key_paths = [way_of(index, cipher.people.keys.present_life(index)) for index in stable_indexes]
+        key_paths = [
+            key_path_of(index, cipher.people.keys.current_generation(index)) for index in stable_indexes
+        ]
     tx.execute(
         "INSERT INTO erasure (id, at, erased_by, ways) VALUES (?,?,?,?)", (name, at, by, " ".join(key_paths))
     )
-    return sorted({cipher.erased_mark(index) for index in indexes})
+    return sorted({cipher.erasure_marker(index) for index in indexes})
 
 
-def keep_out(tx: Transaction, cipher: Cipher, indexes: Iterable[bytes]) -> None:
+def add_erasure_markers(tx: Transaction, cipher: Cipher, indexes: Iterable[bytes]) -> None:
     """Store erasure markers so that records with these identifiers are no longer ingested.
 
     Only the markers are retained. They cannot be traced back to an identifier without the database key
     (rule: erased-stays-out).
     """
-    markers = sorted({cipher.erased_mark(index) for index in indexes})
+    markers = sorted({cipher.erasure_marker(index) for index in indexes})
     tx.executemany(
         "INSERT INTO erased_mark (mark) VALUES (?) ON CONFLICT DO NOTHING", [(marker,) for marker in markers]
     )
-    key_ring.count_change(tx)
+    key_ring.increment_version(tx)
 
 
 def holder_index(cipher: Cipher, policy: Fields) -> bytes | None:
@@ -127,7 +129,7 @@ def delete_erased(tx: Transaction, cipher: Cipher) -> int:
 
     Return the number of such patients.
     """
-    if cipher.people is None or cipher.people.keys.is_whole:
+    if cipher.people is None or cipher.people.keys.is_intact:
         return 0
     query = (
         "SELECT patient_index, COALESCE(substr(g_body, 1, 6), substr(e_body, 1, 6)) FROM pair "
@@ -135,7 +137,7 @@ def delete_erased(tx: Transaction, cipher: Cipher) -> int:
         "UNION ALL SELECT policy_index, substr(body, 1, 6) FROM link WHERE body IS NOT NULL"
     )
     erased = {patient for patient, header in tx.execute(query) if cipher.is_erased(header, patient)}
-    bulk_proposals.forget_words(tx, cipher, erased)
+    bulk_proposals.delete_free_text(tx, cipher, erased)
     delete_rows(tx, erased)
     return len(erased)
 
@@ -145,11 +147,11 @@ def since(tx: Transaction) -> float | None:
 
     Return 0 if this has always been the case, and None if patient data is not yet protected in this way.
     """
-    value = settings.setting(tx, SINCE)
+    value = settings.setting(tx, PATIENT_KEYS_SINCE)
     return None if value is None else float(value)
 
 
-def recognise_people(tx: Transaction, cipher: Cipher, path: Path, *, make: bool, fresh: bool) -> None:
+def verify_patient_keys(tx: Transaction, cipher: Cipher, path: Path, *, make: bool, fresh: bool) -> None:
     """Verify that the patient key file belongs to this database.
 
     Args:
@@ -159,20 +161,20 @@ def recognise_people(tx: Transaction, cipher: Cipher, path: Path, *, make: bool,
     Raises:
         Fatal MM-KEY-PEOPLE: The file is missing or belongs to another database.
     """
-    expected_name = settings.setting(tx, PEOPLE)
+    expected_name = settings.setting(tx, PATIENT_KEYS_SETTING)
     if cipher.people is None and expected_name is not None:
-        raise wrong_file(f"файла {path} нет", f"there is no file {path}")
+        raise patient_keys_error(f"файла {path} нет", f"there is no file {path}")
     if cipher.people is None:
         if not make:
             return
         try:
-            cipher.people = PeopleFile.create(path)
+            cipher.people = PatientKeyFile.create(path)
         except OSError:
             log.warning("cannot create the patient key file; patients cannot be erased from backups")
             return
     if expected_name is None:
-        settings.set_setting(tx, PEOPLE, cipher.people.keys.name)
+        settings.set_setting(tx, PATIENT_KEYS_SETTING, cipher.people.keys.name)
         if fresh:
-            settings.set_setting(tx, SINCE, "0.0")
+            settings.set_setting(tx, PATIENT_KEYS_SINCE, "0.0")
     elif expected_name != cipher.people.keys.name:
-        raise wrong_file(f"{path} от другой базы", f"{path} belongs to another database")
+        raise patient_keys_error(f"{path} от другой базы", f"{path} belongs to another database")

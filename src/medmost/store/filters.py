@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 
-class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
+class RecordFilter(msgspec.Struct, frozen=True, kw_only=True):
     """Filter criteria for a list of records.
 
     Attributes:
@@ -24,7 +24,7 @@ class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
     now: float = 0.0
 
     @property
-    def is_everything(self) -> bool:
+    def matches_all(self) -> bool:
         return not self.clinic and self.assigned_to is None and self.older is None
 
     def where(self, pair: str, since: str = "") -> tuple[str, list[Any]]:
@@ -49,4 +49,4 @@ class Narrowing(msgspec.Struct, frozen=True, kw_only=True):
         return text, [value for _, values in conditions for value in values]
 
 
-EVERYTHING = Narrowing()
+NO_FILTER = RecordFilter()

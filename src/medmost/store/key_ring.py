@@ -13,11 +13,11 @@ from collections.abc import Sequence
 import msgspec
 
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.data_keys import DataKeys, FormerKeys
+from medmost.crypto.data_keys import DataKeys, RetiredKeys
 from medmost.crypto.kdf import derive
-from medmost.crypto.master_key import OutsideKey, ServiceKey
+from medmost.crypto.master_key import MasterKey, ServiceKey
 from medmost.domain.errors import Fatal
-from medmost.store.transaction import Transaction, alone
+from medmost.store.transaction import Transaction, lock_exclusive
 
 KID = "kid"
 """The setting that stores the key ID if the database has no key ring."""
@@ -28,13 +28,13 @@ Releases without key ring support treat it as the ID of a different key and refu
 """
 VERSION = "keys.version"
 """The setting that counts key rotations and erasures."""
-ASK_VERSION = "SELECT COALESCE(MAX(CAST(value AS BIGINT)), 0) FROM setting WHERE name = 'keys.version'"
+VERSION_QUERY = "SELECT COALESCE(MAX(CAST(value AS BIGINT)), 0) FROM setting WHERE name = 'keys.version'"
 """The primary key lookup that every unit of work runs. It returns 0 before the first rotation or erasure."""
 
 _pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder(DataKeys).decode
 
 
-def count_change(tx: Transaction) -> None:
+def increment_version(tx: Transaction) -> None:
     """Increment the key version so that every process reloads its keys (see `follow`)."""
     tx.execute(
         "INSERT INTO setting (name, value) VALUES (?, '1') ON CONFLICT (name) "
@@ -43,14 +43,14 @@ def count_change(tx: Transaction) -> None:
     )
 
 
-def write(tx: Transaction, keys: DataKeys, outside: Sequence[OutsideKey], now: float) -> None:
+def write(tx: Transaction, keys: DataKeys, outside: Sequence[MasterKey], now: float) -> None:
     """Replace the stored data keys.
 
     Each master key in `outside` can decrypt them. The last master key is the one that remains after a
     rotation.
     """
-    alone(tx)
-    count_change(tx)
+    lock_exclusive(tx)
+    increment_version(tx)
     tx.execute("DELETE FROM key_ring")
     tx.executemany(
         "INSERT INTO key_ring (outside, place, kid, body, made_at) VALUES (?,?,?,?,?)",
@@ -62,7 +62,9 @@ def write(tx: Transaction, keys: DataKeys, outside: Sequence[OutsideKey], now: f
     tx.execute("UPDATE setting SET value = ? WHERE name = ?", (IN_RING, KID))
 
 
-def adopt(tx: Transaction, cipher: Cipher, outside: OutsideKey, since: DataKeys | None, now: float) -> None:
+def rewrap_restored_keys(
+    tx: Transaction, cipher: Cipher, outside: MasterKey, since: DataKeys | None, now: float
+) -> None:
     """Re-encrypt the data keys of a restored backup with the master key `outside`.
 
     The backup may have been opened with a different master key. `since` holds the keys of the database that
@@ -80,7 +82,7 @@ def adopt(tx: Transaction, cipher: Cipher, outside: OutsideKey, since: DataKeys 
         origin_secrets = [*(previous.mark for previous in since.former), derive(since.root, "origin")]
         unused_signature_key = secrets.token_bytes(32)  # the backup has no checkpoints signed by those keys
         additional = [
-            FormerKeys(secret, last_pair_id, unused_signature_key, 0.0)
+            RetiredKeys(secret, last_pair_id, unused_signature_key, 0.0)
             for secret in origin_secrets
             if secret not in known_secrets
         ]
@@ -88,18 +90,18 @@ def adopt(tx: Transaction, cipher: Cipher, outside: OutsideKey, since: DataKeys 
     write(tx, keys, [outside], now)
 
 
-def openers(tx: Transaction) -> list[str]:
+def master_key_names(tx: Transaction) -> list[str]:
     """Return the names of the master keys that can decrypt the key ring, with the newest last."""
     return [row[0] for row in tx.execute("SELECT outside FROM key_ring ORDER BY place")]
 
 
-def follow(tx: Transaction, cipher: Cipher) -> None:
+def refresh_keys(tx: Transaction, cipher: Cipher) -> None:
     """Load the current data keys into `cipher`, and destroy the keys of erased patients.
 
     Raises:
         Fatal: The data keys are encrypted with a different master key.
     """
-    version = int(tx.execute(ASK_VERSION).fetchone()[0])
+    version = int(tx.execute(VERSION_QUERY).fetchone()[0])
     if version <= cipher.version:
         return
     cipher.erased = frozenset(marker for (marker,) in tx.execute("SELECT mark FROM erased_mark"))
@@ -119,11 +121,11 @@ def follow(tx: Transaction, cipher: Cipher) -> None:
     # Another process has rotated the master key and removed the previous one. The data keys that this process
     # has already loaded remain valid if their ID is unchanged.
     if tx.execute("SELECT kid FROM key_ring").fetchone()[0] != cipher.kid:
-        raise other_key()
+        raise wrong_key_error()
     cipher.take(cipher.keys, version)
 
 
-class FollowedKeys:
+class CipherKeys:
     """An implementation of `store.database.Keys` that keeps a cipher in sync with the stored keys."""
 
     def __init__(self, cipher: Cipher) -> None:
@@ -134,27 +136,27 @@ class FollowedKeys:
         return self._cipher.version
 
     def follow(self, tx: Transaction) -> None:
-        follow(tx, self._cipher)
+        refresh_keys(tx, self._cipher)
 
 
-def settle(tx: Transaction, cipher: Cipher) -> None:
+def finish_rotation(tx: Transaction, cipher: Cipher) -> None:
     """Remove the previous master keys if the newest one is in use and all data has been re-encrypted."""
-    names = openers(tx)
+    names = master_key_names(tx)
     if len(names) > 1 and names[-1] == cipher.outside.name and not cipher.keys.leaving:
         tx.execute("DELETE FROM key_ring WHERE outside != ?", (cipher.outside.name,))
 
 
-def _decrypt_keys(master_key: OutsideKey, body: bytes) -> DataKeys:
+def _decrypt_keys(master_key: MasterKey, body: bytes) -> DataKeys:
     try:
         return _unpack(master_key.open(body))
     except ValueError as error:  # this includes msgspec's decoding errors
         if isinstance(master_key, ServiceKey):  # a key that is recreated in the service has the same name
-            raise other_key() from error
+            raise wrong_key_error() from error
         ru, en = "Ключи данных в базе состояния повреждены", "the data keys in the state database are damaged"
         raise Fatal("MM-STATE-DAMAGED", ru, en) from error
 
 
-def other_key() -> Fatal:
+def wrong_key_error() -> Fatal:
     return Fatal(
         "MM-KEY-OTHER",
         "База состояния зашифрована другим ключом: верните прежний файл ключа (state.key)",

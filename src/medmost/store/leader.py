@@ -18,15 +18,15 @@ from medmost.store.transaction import Transaction
 
 LEASE_SECONDS = 15.0
 """How long other processes wait before they take over from an unresponsive process."""
-RENEWS_SECONDS = LEASE_SECONDS / 3
+RENEW_INTERVAL_SECONDS = LEASE_SECONDS / 3
 """The renewal interval, which is short enough to tolerate two late renewals."""
-LONGEST_LEASE = 300.0
+MAX_LEASE_SECONDS = 300.0
 """An upper bound on the duration of any lease, in seconds.
 
 A lease that appears to last longer was stored before the clock was set back, and its holder may no longer
 exist (rule: own-clock-prolongs-nothing).
 """
-DELIVERS = "deliver."
+DELIVERY_LEASE_PREFIX = "deliver."
 
 
 class Leadership(Protocol):
@@ -64,8 +64,10 @@ class Leader:
         back, the lease is treated as due for renewal.
         """
         now = self._clock.now()
-        if self.token is None or not 0 <= now - self._renewed_at < RENEWS_SECONDS:
-            acquire = partial(take_lease, name=self.name, holder=self._holder, now=now, seconds=LEASE_SECONDS)
+        if self.token is None or not 0 <= now - self._renewed_at < RENEW_INTERVAL_SECONDS:
+            acquire = partial(
+                acquire_lease, name=self.name, holder=self._holder, now=now, seconds=LEASE_SECONDS
+            )
             self.token, self._renewed_at = await self._database.write(partial(acquire, token=self.token)), now
         return self.token is not None
 
@@ -118,7 +120,7 @@ class Leaders:
 
     async def keep(self, stop: asyncio.Event, *, delivers: bool) -> None:
         """Renew the held leases until `stop` is set. Return immediately if the database is not shared."""
-        presence_lease = self.leader_for(f"{DELIVERS}{self._holder}") if delivers else None
+        presence_lease = self.leader_for(f"{DELIVERY_LEASE_PREFIX}{self._holder}") if delivers else None
         while self._database.shared and not stop.is_set():
             if presence_lease is not None:
                 await presence_lease.leads()
@@ -126,12 +128,12 @@ class Leaders:
                 await leader.renew()
             self.delivering = max(1, await self._database.read(self._count_delivering))
             try:
-                await asyncio.wait_for(stop.wait(), RENEWS_SECONDS)
+                await asyncio.wait_for(stop.wait(), RENEW_INTERVAL_SECONDS)
             except TimeoutError:
                 continue
 
     def _count_delivering(self, tx: Transaction) -> int:
-        return count_leases(tx, DELIVERS, self._clock.now())
+        return count_leases(tx, DELIVERY_LEASE_PREFIX, self._clock.now())
 
     async def give_up(self) -> None:
         """Release all leases so that other processes can take over immediately."""
@@ -140,7 +142,7 @@ class Leaders:
 
 
 # ---------------------------------------------------------------- lease queries
-def take_lease(
+def acquire_lease(
     tx: Transaction, name: str, holder: str, now: float, seconds: float, token: int | None = None
 ) -> int | None:
     """Acquire or renew a lease for `seconds` from `now`, and return its fencing token.
@@ -171,7 +173,7 @@ def take_lease(
 
 
 def _is_held_by_other(row: tuple[str, float, int], holder: str, now: float) -> bool:
-    return row[0] != holder and now < row[1] <= now + LONGEST_LEASE
+    return row[0] != holder and now < row[1] <= now + MAX_LEASE_SECONDS
 
 
 def holds_lease(tx: Transaction, name: str, token: int, now: float) -> bool:
@@ -192,4 +194,4 @@ def end_lease(tx: Transaction, name: str, holder: str) -> None:
 def count_leases(tx: Transaction, beginning: str, now: float) -> int:
     """Return the number of held leases whose names start with the prefix `beginning`."""
     query = "SELECT COUNT(*) FROM lease WHERE substr(name, 1, ?) = ? AND until > ? AND until <= ?"
-    return int(tx.execute(query, (len(beginning), beginning, now, now + LONGEST_LEASE)).fetchone()[0])
+    return int(tx.execute(query, (len(beginning), beginning, now, now + MAX_LEASE_SECONDS)).fetchone()[0])

@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 import structlog
 
-from medmost.files.access import hand_over
+from medmost.files.access import inherit_owner
 from medmost.store import rollback, settings
 from medmost.store.rollback import Position
 from medmost.store.transaction import Transaction
@@ -94,7 +94,7 @@ class RecoveryFiles:
                 handle = os.open(path, flags)
             except FileNotFoundError:
                 handle = os.open(path, flags | os.O_CREAT, 0o600)
-                hand_over(path)
+                inherit_owner(path)
             try:
                 os.write(handle, data)
                 if durable:

@@ -23,13 +23,13 @@ DENSE_DAYS = 7.0
 """The number of days for which all per-minute checkpoints are retained. Older ones are thinned to hourly."""
 
 
-def forget_journal(tx: Transaction, cipher: Cipher, before: float) -> int:
+def purge_journal(tx: Transaction, cipher: Cipher, before: float) -> int:
     """Delete up to `PAGE` of each writer's entries older than `before`, and return the number deleted.
 
     A writer's last entry is never deleted. The new start of each chain is stored with a signature.
     """
     deleted = 0
-    for writer, (pruned_seq, _) in journal.beginnings(tx, cipher).items():
+    for writer, (pruned_seq, _) in journal.chain_starts(tx, cipher).items():
         last_seq = tx.execute("SELECT MAX(seq) FROM journal WHERE writer = ?", (writer,)).fetchone()[0] or 0
         query = (
             "SELECT seq, entry, hash FROM journal WHERE writer = ? AND seq > ? AND seq <= ? AND at "
@@ -47,12 +47,12 @@ def forget_journal(tx: Transaction, cipher: Cipher, before: float) -> int:
         ]
         tx.executemany("DELETE FROM journal_pair WHERE pair = ? AND writer = ? AND seq = ?", pair_rows)
         tx.execute("DELETE FROM journal WHERE writer = ? AND seq <= ?", (writer, rows[-1][0]))
-        journal.begin_at(tx, cipher, writer, rows[-1][0], rows[-1][2])
+        journal.set_chain_start(tx, cipher, writer, rows[-1][0], rows[-1][2])
         deleted += len(rows)
     return deleted
 
 
-def forget_checkpoints(tx: Transaction, now: float, before: float) -> int:
+def purge_checkpoints(tx: Transaction, now: float, before: float) -> int:
     """Delete checkpoints older than `before`, and thin those older than `DENSE_DAYS` to one per hour."""
     dense_since = now - DENSE_DAYS * 86400
     hourly = "SELECT MIN(at) FROM checkpoint WHERE at < ? GROUP BY CAST(at / 3600 AS BIGINT)"
@@ -96,10 +96,10 @@ SIMPLE: Final = (
     DataClass("bookings", "booking", "outcome IS NOT NULL AND at < ?", days=365),
 )
 """Categories that a single statement can purge, with no further cleanup."""
-CLASSES: Final = (JOURNAL, *SIMPLE, EXPIRED)
+CATEGORIES: Final = (JOURNAL, *SIMPLE, EXPIRED)
 
 
-class Kept(msgspec.Struct, frozen=True):
+class RetentionStatus(msgspec.Struct, frozen=True):
     """The retention status of one category of data.
 
     Attributes:
@@ -117,25 +117,27 @@ class Kept(msgspec.Struct, frozen=True):
     bytes: int
 
 
-def forget(tx: Transaction, one: DataClass, before: float) -> int:
+def purge(tx: Transaction, one: DataClass, before: float) -> int:
     """Delete or clear the expired rows of a category in `SIMPLE`, and return their number."""
     statement = f"UPDATE {one.table} SET {one.emptied} = NULL" if one.emptied else f"DELETE FROM {one.table}"  # noqa: S608  # built from constants
     return tx.execute(f"{statement} WHERE {one.over}", (before,)).rowcount
 
 
-def review(tx: Transaction, days: Mapping[str, int], now: float) -> list[Kept]:
+def review(tx: Transaction, days: Mapping[str, int], now: float) -> list[RetentionStatus]:
     """Return the size and the number of expired rows of each category, without changing anything.
 
     `days` maps setting names to retention periods.
     """
     table_sizes = sizes(tx)
     statuses = []
-    for category in CLASSES:
+    for category in CATEGORIES:
         period = days.get(category.setting, category.days)
         query = f"SELECT COUNT(*) FROM {category.table} WHERE {category.over}"  # noqa: S608  # built from constants
         expired = int(tx.execute(query, (now - period * DAY,)).fetchone()[0])
         size = table_sizes[category.table]
         statuses.append(
-            Kept(category.name, category.table, category.setting, period, size.rows, expired, size.bytes)
+            RetentionStatus(
+                category.name, category.table, category.setting, period, size.rows, expired, size.bytes
+            )
         )
     return statuses

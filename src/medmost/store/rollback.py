@@ -13,7 +13,7 @@ import orjson
 
 from medmost.store import settings
 from medmost.store.records import pairs
-from medmost.store.transaction import Asked, Transaction
+from medmost.store.transaction import Deferred, Transaction
 
 SERVER: Final = "recovery.server"
 """The identity of the PostgreSQL server and timeline on which the database was last opened."""
@@ -34,7 +34,7 @@ class Position(NamedTuple):
     generation: int
 
 
-def query_position(tx: Transaction, writer: str) -> Asked[Position | None]:
+def query_position(tx: Transaction, writer: str) -> Deferred[Position | None]:
     """Query a writer's position. The result is None if the writer has no journal entries."""
     rows = tx.execute(
         "SELECT seq, hash, (SELECT value FROM setting WHERE name = ?) FROM journal WHERE writer = ? "

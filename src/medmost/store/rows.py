@@ -8,13 +8,13 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from medmost.store.transaction import Asked, Rows, Transaction
+from medmost.store.transaction import Deferred, Rows, Transaction
 
 S = TypeVar("S", bound=msgspec.Struct)
 
 
 @lru_cache(128)
-def insertion(table: str, names: Sequence[str], key: str = "") -> str:
+def insert_statement(table: str, names: Sequence[str], key: str = "") -> str:
     """Return an INSERT statement for the columns in `names`.
 
     If `key` lists the columns of a unique key, the statement is an upsert that updates an existing row.
@@ -28,29 +28,29 @@ def insertion(table: str, names: Sequence[str], key: str = "") -> str:
 
 
 def insert(tx: Transaction, table: str, /, **row: Any) -> Rows:
-    return tx.execute(insertion(table, tuple(row)), tuple(row.values()))
+    return tx.execute(insert_statement(table, tuple(row)), tuple(row.values()))
 
 
 def insert_once(tx: Transaction, table: str, /, **row: Any) -> bool:
     """Insert a row. Return False and leave the existing row unchanged if its key already exists."""
-    query = f"{insertion(table, tuple(row))} ON CONFLICT DO NOTHING"
+    query = f"{insert_statement(table, tuple(row))} ON CONFLICT DO NOTHING"
     return tx.execute(query, tuple(row.values())).rowcount == 1
 
 
-def insert_numbered(tx: Transaction, table: str, /, **row: Any) -> int:
+def insert_returning_id(tx: Transaction, table: str, /, **row: Any) -> int:
     """Insert a row and return its generated ID."""
-    query = f"{insertion(table, tuple(row))} RETURNING id"
+    query = f"{insert_statement(table, tuple(row))} RETURNING id"
     return int(tx.execute(query, tuple(row.values())).fetchone()[0])
 
 
 def put(tx: Transaction, table: str, key: str, /, **row: Any) -> None:
     """Insert a row, or update the existing row that has the same values in the `key` columns."""
-    tx.execute(insertion(table, tuple(row), key), tuple(row.values()))
+    tx.execute(insert_statement(table, tuple(row), key), tuple(row.values()))
 
 
-def ask_rows(
+def defer_rows(
     tx: Transaction, struct: type[S], table: str, clauses: str, values: Sequence[Any] = ()
-) -> Asked[list[S]]:
+) -> Deferred[list[S]]:
     """Submit a query for the columns named by the fields of `struct`, and return its deferred result.
 
     `clauses` is the rest of the statement after the table name, such as WHERE and ORDER BY.
@@ -60,8 +60,8 @@ def ask_rows(
     return lambda: [msgspec.convert(dict(zip(names, row, strict=True)), struct) for row in rows]
 
 
-def rows_of(
+def select_rows(
     tx: Transaction, struct: type[S], table: str, clauses: str, values: Sequence[Any] = ()
 ) -> list[S]:
-    """Run the same query as `ask_rows` and return the rows immediately."""
-    return ask_rows(tx, struct, table, clauses, values)()
+    """Run the same query as `defer_rows` and return the rows immediately."""
+    return defer_rows(tx, struct, table, clauses, values)()

@@ -8,7 +8,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.crypto.master_key import ServiceKey
 from medmost.store import key_ring
 from medmost.store.rows import put
-from medmost.store.transaction import Asked, Transaction, alone
+from medmost.store.transaction import Deferred, Transaction, lock_exclusive
 
 
 def setting(tx: Transaction, name: str) -> str | None:
@@ -20,14 +20,14 @@ def set_setting(tx: Transaction, name: str, value: str) -> None:
     put(tx, "setting", "name", name=name, value=value)
 
 
-def ask_paused(tx: Transaction) -> Asked[set[str]]:
+def defer_paused_systems(tx: Transaction) -> Deferred[set[str]]:
     """Submit a query for the systems to which an operator has paused sending."""
     rows = tx.execute("SELECT name FROM setting WHERE name LIKE 'paused.%'")
     return lambda: {row[0].partition(".")[2] for row in rows}
 
 
 def paused_systems(tx: Transaction) -> set[str]:
-    return ask_paused(tx)()
+    return defer_paused_systems(tx)()
 
 
 def pause_system(tx: Transaction, system: str, paused: bool) -> None:
@@ -50,16 +50,16 @@ def check_key(tx: Transaction, cipher: Cipher) -> bool:
     """
     stored_kid = setting(tx, key_ring.KID)
     if stored_kid is None:
-        alone(tx)
+        lock_exclusive(tx)
         set_setting(tx, key_ring.KID, cipher.kid.hex())
         # Data keys cannot be derived from a master key that never leaves its key service.
         if isinstance(cipher.outside, ServiceKey):
             key_ring.write(tx, cipher.keys, [cipher.outside], time.time())
         return True
     if stored_kid == key_ring.IN_RING:
-        key_ring.follow(tx, cipher)
+        key_ring.refresh_keys(tx, cipher)
     elif stored_kid != cipher.kid.hex():
-        raise key_ring.other_key()
+        raise key_ring.wrong_key_error()
     return False
 
 

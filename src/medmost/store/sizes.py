@@ -8,7 +8,7 @@ import msgspec
 
 from medmost.store.transaction import Transaction
 
-WHOLE = "all"
+TOTAL = "all"
 
 
 class Size(msgspec.Struct, frozen=True):
@@ -46,12 +46,12 @@ def sizes(tx: Transaction) -> dict[str, Size]:
     return dict(sorted(table_sizes.items(), key=lambda item: (-item[1].bytes, item[0])))
 
 
-def at_a_glance(tx: Transaction) -> dict[str, int]:
+def size_metrics(tx: Transaction) -> dict[str, int]:
     """Return sizes in bytes, cheaply enough for frequent metrics scrapes.
 
     On SQLite, the result contains only the total size.
     """
     if isinstance(tx, sqlite3.Connection):
         pages, size = (tx.execute(f"PRAGMA {name}").fetchone()[0] for name in ("page_count", "page_size"))
-        return {WHOLE: pages * size}
+        return {TOTAL: pages * size}
     return {name: size.bytes for name, size in sizes(tx).items()}

@@ -12,13 +12,13 @@ from itertools import chain
 from typing import Any, Protocol, TypeVar, runtime_checkable
 
 T = TypeVar("T")
-Asked = Callable[[], T]
+Deferred = Callable[[], T]
 """The deferred result of a query that has been submitted. Call it to fetch the result.
 
 Queries that are submitted together take a single round trip to the server. Do not modify the data that a
 query reads until its result has been fetched.
 """
-PART = 500
+MAX_IN_VALUES = 500
 """The maximum number of values in the ``IN`` list of one statement."""
 
 
@@ -49,7 +49,7 @@ class Transaction(Protocol):
         """
 
 
-def ask_of(
+def query_in(
     tx: Transaction, query: str, leading_values: Sequence[Any], in_values: Sequence[Any]
 ) -> Iterator[Any]:
     """Run a query with an ``IN`` list of any length, and return all resulting rows.
@@ -57,7 +57,7 @@ def ask_of(
     The query contains ``(?…)`` in place of the list. `in_values` is split into chunks, and all statements are
     submitted before any result is fetched. `leading_values` contains the parameters that precede the list.
     """
-    chunks = [in_values[start : start + PART] for start in range(0, len(in_values), PART)]
+    chunks = [in_values[start : start + MAX_IN_VALUES] for start in range(0, len(in_values), MAX_IN_VALUES)]
     statements = [query.replace("(?…)", f"({','.join('?' * len(chunk))})") for chunk in chunks]
     results = [
         tx.execute(statement, (*leading_values, *chunk))
@@ -67,18 +67,18 @@ def ask_of(
 
 
 @runtime_checkable
-class Shared(Protocol):
+class SharedTransaction(Protocol):
     """A transaction on a database that may have concurrent writers."""
 
     def alone(self) -> None: ...
 
 
-def alone(tx: Transaction) -> None:
+def lock_exclusive(tx: Transaction) -> None:
     """Block all other writers until this transaction ends.
 
     Call this before any write that depends on a row *not* existing, because a row lock cannot guarantee that.
     Examples are creating a pair, a ref, a key or a link. If other writers are active, the backend restarts
     the unit of work (see `store.backends.postgresql`).
     """
-    if isinstance(tx, Shared):
+    if isinstance(tx, SharedTransaction):
         tx.alone()

@@ -15,14 +15,14 @@ import msgspec
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Observation
 from medmost.systems.contract import Accepted, Cursor, Page, System, Unready, Write
-from medmost.systems.proxy import Forwarding
+from medmost.systems.proxy import SystemProxy
 
 EXCHANGE: Final = "exchange"
-BY_EXCHANGE: Final = frozenset({EXCHANGE, "smev3"})
+EXCHANGE_CHANNELS: Final = frozenset({EXCHANGE, "smev3"})
 """The channels that read records from the exchange API. `smev3` sends status updates separately."""
-ASKED: Final = frozenset({"none", "fer"})
+ON_REQUEST_CHANNELS: Final = frozenset({"none", "fer"})
 """The channels that never send a record to Gosuslugi unless it was requested."""
-OURS: Final = frozenset({"remd"})
+SINGLE_WRITER_CHANNELS: Final = frozenset({"remd"})
 """The channels in which medmost is the only writer."""
 
 
@@ -51,13 +51,13 @@ class KindChannel(Protocol):
 
 
 @runtime_checkable
-class Connected(Protocol):
+class ClosableChannel(Protocol):
     """A channel that has its own connections to close."""
 
     async def close(self) -> None: ...
 
 
-class RegisterDifference(msgspec.Struct, frozen=True):
+class RegistryDifference(msgspec.Struct, frozen=True):
     """A document that is missing from a registry, or that is registered in our name but unknown to medmost.
 
     For a missing document, `ref` is the ID of the record in Gosuslugi. For an unknown document, it is the ID
@@ -69,10 +69,10 @@ class RegisterDifference(msgspec.Struct, frozen=True):
 
 
 @runtime_checkable
-class Registering(Protocol):
+class RegistryChannel(Protocol):
     """A channel whose records are not considered delivered until a registry confirms them."""
 
-    async def compare_with_register(self, kind: str) -> list[RegisterDifference]:
+    async def compare_with_register(self, kind: str) -> list[RegistryDifference]:
         """Query the registry and return the differences. Raise `Transient` if it does not respond."""
         ...
 
@@ -112,7 +112,7 @@ def _no_channel_error(kind: str) -> Refused:
     return Refused("MM-CHANNEL-NONE", ru, en, said="MM-CHANNEL-NONE", reason=ru)
 
 
-class Channelled(Forwarding):
+class ChannelRouter(SystemProxy):
     """A Gosuslugi wrapper that routes some kinds to their own channels.
 
     Calls that are not specific to a kind are delegated to `exchange`.
@@ -125,10 +125,10 @@ class Channelled(Forwarding):
     def _channel_for(self, kind: str) -> KindChannel:
         return self._channels.get(kind, self.system)
 
-    def register_of(self, kind: str) -> Registering | None:
+    def registry_channel(self, kind: str) -> RegistryChannel | None:
         """Return the kind's channel if a registry confirms its records, or None otherwise."""
         channel = self._channels.get(kind)
-        return channel if isinstance(channel, Registering) else None
+        return channel if isinstance(channel, RegistryChannel) else None
 
     def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         return self._channel_for(kind).changes(kind, cursor)
@@ -157,5 +157,5 @@ class Channelled(Forwarding):
     async def close(self) -> None:
         await super().close()
         for channel in set(self._channels.values()):
-            if isinstance(channel, Connected):
+            if isinstance(channel, ClosableChannel):
                 await channel.close()

@@ -11,11 +11,11 @@ from datetime import datetime, timedelta
 
 from medmost.systems.clock import Clock
 
-TOLERANCE = 5.0
+TOLERANCE_SECONDS = 5.0
 """The difference in seconds that can be attributed to rounding and slow responses."""
 
 
-class Timekeeper:
+class RemoteClock:
     """An estimate of one system's clock, based on the timestamps in its responses."""
 
     def __init__(self, clock: Clock) -> None:
@@ -32,13 +32,17 @@ class Timekeeper:
         """Return the system's current time, estimated from previous responses."""
         return self._clock.now() + timedelta(seconds=self.skew_seconds or 0.0)
 
-    def set_back(self, kind: str, remote_time: datetime) -> timedelta:
+    def backward_jump(self, kind: str, remote_time: datetime) -> timedelta:
         """Return how far the remote clock was set back since the last completed polling cycle of `kind`."""
         if kind not in self._cycle_starts:
             return timedelta(0)
         remote_start, local_start = self._cycle_starts[kind]
         lost_seconds = (self._clock.monotonic() - local_start) - (remote_time - remote_start).total_seconds()
-        return timedelta(seconds=lost_seconds + TOLERANCE) if lost_seconds > TOLERANCE else timedelta(0)
+        return (
+            timedelta(seconds=lost_seconds + TOLERANCE_SECONDS)
+            if lost_seconds > TOLERANCE_SECONDS
+            else timedelta(0)
+        )
 
     def finished(self, kind: str, started: datetime, started_at: float) -> None:
         """Record a completed polling cycle and its start time.

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from medmost.domain.errors import Fatal
 from medmost.files.spreadsheets import TableError, plain_name, read_table
-from medmost.systems.soap.envelope import OURS
+from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
 
 
 def read_codes(
@@ -25,7 +25,9 @@ def read_codes(
         Fatal: With `error_code`, if the file cannot be read or a key in `required_keys` is missing.
     """
     file = (
-        override_dir / name if override_dir is not None and (override_dir / name).is_file() else OURS / name
+        override_dir / name
+        if override_dir is not None and (override_dir / name).is_file()
+        else BUILTIN_TEMPLATES_DIR / name
     )
     names = {column: column for column in columns}
     try:

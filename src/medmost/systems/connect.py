@@ -26,30 +26,30 @@ from medmost.systems.clock import Clock, MachineClock
 from medmost.systems.contract import KnownRecords, System, no_records
 from medmost.systems.gosuslugi.esia import ExtAppToken
 from medmost.systems.gosuslugi.system import Gosuslugi
-from medmost.systems.http.client import FORM, SESSION, Http
+from medmost.systems.http.client import FORM_CONTENT_TYPE, TOKEN_PLACEHOLDER, HttpClient
 from medmost.systems.http.limits import CallLimits
-from medmost.systems.http.stdlib_transport import QuickTransport
-from medmost.systems.http.tokens import TokenKeeper, TokenVault
+from medmost.systems.http.stdlib_transport import StdlibTransport
+from medmost.systems.http.tokens import TokenManager, TokenVault
 from medmost.systems.http.transport import Transport
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings, SystemSettings
-from medmost.systems.signing.signer import signer_of
+from medmost.systems.signing.signer import signer_from_settings
 
 if TYPE_CHECKING:  # these modules are slow to import and not always needed
     from medmost.systems.gosuslugi.events import StatusEvents
     from medmost.systems.gosuslugi.login import EsiaLogin
     from medmost.systems.http.aiohttp_transport import AiohttpTransport
 
-KEPT_FOR_CITIZENS = 2
+RESERVED_BOOKING_SLOTS = 2
 """The number of concurrent request slots reserved for citizens, if they book visits through medmost."""
-LOGINS_PER_MINUTE, LOGINS_AT_ONCE = 1200, 8
-Among = Callable[[], int]
+LOGINS_PER_MINUTE, MAX_CONCURRENT_LOGINS = 1200, 8
+ProcessCount = Callable[[], int]
 """A callback that returns the number of processes sharing a system's rate limit."""
 
-Renewal = Callable[[GosuslugiSettings, EmiasSettings], None]
+SecretsCallback = Callable[[GosuslugiSettings, EmiasSettings], None]
 """A callback that receives the new settings after a secret has changed."""
 
 
-def alone() -> int:
+def single_process() -> int:
     """Return 1, the process count if no other process shares the rate limit."""
     return 1
 
@@ -60,11 +60,11 @@ async def connect(
     vault: TokenVault,
     clock: Clock | None = None,
     transports: dict[Side, Transport] | None = None,
-    among: Among = alone,
+    among: ProcessCount = single_process,
     files: Mapping[Side, SystemFile] | None = None,
     known: KnownRecords = no_records,
     events: StatusEvents | None = None,
-    renewals: list[Renewal] | None = None,
+    renewals: list[SecretsCallback] | None = None,
 ) -> dict[Side, System]:
     """Create the clients for both systems. No network connection is opened yet.
 
@@ -79,7 +79,7 @@ async def connect(
     Raises:
         Fatal: MM-SYS-SIGNER if the signing key is unusable.
     """
-    reserved_slots = KEPT_FOR_CITIZENS if gosuslugi.channels.get("visit") == "fer" else 0
+    reserved_slots = RESERVED_BOOKING_SLOTS if gosuslugi.channels.get("visit") == "fer" else 0
     clock = clock or MachineClock()
     transport_overrides = transports or {}
     definitions = files or {}
@@ -119,11 +119,11 @@ def connect_gosuslugi(
     vault: TokenVault,
     clock: Clock,
     transport: Transport | None = None,
-    among: Among = alone,
+    among: ProcessCount = single_process,
     system: SystemFile | None = None,
     known: KnownRecords = no_records,
     events: StatusEvents | None = None,
-    renewals: list[Renewal] | None = None,
+    renewals: list[SecretsCallback] | None = None,
 ) -> System:
     """Create the Gosuslugi client. `system` defines the exchange API and defaults to the built-in file."""
     side = Side.GOSUSLUGI
@@ -139,14 +139,14 @@ def connect_gosuslugi(
     http = _create_client(
         side, system, settings, transport, limits, clock, _default_headers(system, settings, settings.client)
     )
-    signer = signer_of(settings)
+    signer = signer_from_settings(settings)
     tokens = None
     if system.login.by == "esia":
         token_path = system.login.at or settings.token_path
         tokens = _create_token_keeper(
             side, ExtAppToken(http, settings, signer, token_path).obtain, vault, clock
         )
-        http.authorise(tokens, system.login.header)
+        http.set_token_source(tokens, system.login.header)
 
     def renew(new_settings: GosuslugiSettings, _: EmiasSettings) -> None:
         http.set_headers(_default_headers(system, new_settings, new_settings.client))
@@ -164,10 +164,10 @@ def connect_emias(
     vault: TokenVault,
     clock: Clock,
     transport: Transport | None = None,
-    among: Among = alone,
+    among: ProcessCount = single_process,
     system: SystemFile | None = None,
     kept: int = 0,
-    renewals: list[Renewal] | None = None,
+    renewals: list[SecretsCallback] | None = None,
 ) -> DescribedSystem:
     """Create the client for the EMIAS side.
 
@@ -187,7 +187,7 @@ def connect_emias(
     obtain = obtain_for(system, http, settings)
     tokens = None if obtain is None else _create_token_keeper(side, obtain, vault, clock)
     if tokens is not None:
-        http.authorise(tokens, token_header(system.login), placed=places_session(system))
+        http.set_token_source(tokens, token_header(system.login), placed=places_session(system))
 
     def renew(_: GosuslugiSettings, new_settings: EmiasSettings) -> None:
         http.set_headers(
@@ -212,14 +212,16 @@ def connect_login(settings: GosuslugiSettings, clock: Clock | None = None) -> Es
 
     It has its own connections and rate limits, so logins and synchronization never block each other.
     """
-    from medmost.systems.gosuslugi.login import EsiaLogin, complain
+    from medmost.systems.gosuslugi.login import EsiaLogin, parse_esia_error
 
     clock = clock or MachineClock()
-    limits = CallLimits(Side.GOSUSLUGI, clock, per_minute=LOGINS_PER_MINUTE, in_flight=LOGINS_AT_ONCE)
+    limits = CallLimits(Side.GOSUSLUGI, clock, per_minute=LOGINS_PER_MINUTE, in_flight=MAX_CONCURRENT_LOGINS)
     base = settings.esia_url or settings.base_url
     env, headers = settings.environment, {"User-Agent": settings.user_agent}
-    http = Http(Side.GOSUSLUGI, base, sockets(settings), limits, clock, complain, headers, env)
-    return EsiaLogin(http, settings, signer_of(settings))
+    http = HttpClient(
+        Side.GOSUSLUGI, base, create_transport(settings), limits, clock, parse_esia_error, headers, env
+    )
+    return EsiaLogin(http, settings, signer_from_settings(settings))
 
 
 def _create_client(
@@ -230,10 +232,12 @@ def _create_client(
     limits: CallLimits,
     clock: Clock,
     headers: dict[str, str],
-) -> Http:
+) -> HttpClient:
     parse_error, env, envelope = system.errors.complaint, settings.environment, envelope_of(system)
-    http_transport = transport or sockets(settings)
-    return Http(side, settings.base_url, http_transport, limits, clock, parse_error, headers, env, envelope)
+    http_transport = transport or create_transport(settings)
+    return HttpClient(
+        side, settings.base_url, http_transport, limits, clock, parse_error, headers, env, envelope
+    )
 
 
 def _login_header(system: SystemFile, settings: EmiasSettings) -> dict[str, str]:
@@ -242,29 +246,29 @@ def _login_header(system: SystemFile, settings: EmiasSettings) -> dict[str, str]
 
 def _default_headers(system: SystemFile, settings: SystemSettings, client: str) -> dict[str, str]:
     """Return the headers that are sent with every request to the system."""
-    placeholders = {"api_key": settings.api_key, "client": client, "session": SESSION}
+    placeholders = {"api_key": settings.api_key, "client": client, "session": TOKEN_PLACEHOLDER}
     return {
-        "Accept": "application/json" if system.accepts == FORM else system.accepts,
+        "Accept": "application/json" if system.accepts == FORM_CONTENT_TYPE else system.accepts,
         "User-Agent": settings.user_agent,
         **filled_all(system.headers, placeholders),
     }
 
 
-def sockets(settings: SystemSettings) -> AiohttpTransport:
+def create_transport(settings: SystemSettings) -> AiohttpTransport:
     """Create the transport for a system, using the proxy from its settings."""
-    from medmost.systems.http.aiohttp_transport import AiohttpTransport, way_of
+    from medmost.systems.http.aiohttp_transport import AiohttpTransport, connection_options
 
-    options = way_of(settings.proxy, settings.proxy_password, settings.ca)
+    options = connection_options(settings.proxy, settings.proxy_password, settings.ca)
     return AiohttpTransport(connections=settings.in_flight, connect=settings.connect, way=options)
 
 
-def quick_sockets(settings: SystemSettings) -> Transport:
+def create_lightweight_transport(settings: SystemSettings) -> Transport:
     """Create a transport for a few reads and logins, which take less time than importing aiohttp."""
     if settings.proxy or settings.ca:
-        return sockets(settings)
-    return QuickTransport(partial(sockets, settings), connect=settings.connect)
+        return create_transport(settings)
+    return StdlibTransport(partial(create_transport, settings), connect=settings.connect)
 
 
-def _create_token_keeper(side: Side, obtain: Obtain, vault: TokenVault, clock: Clock) -> TokenKeeper:
+def _create_token_keeper(side: Side, obtain: Obtain, vault: TokenVault, clock: Clock) -> TokenManager:
     name = f"{side.value}.token"
-    return TokenKeeper(obtain, partial(vault.load, name), partial(vault.save, name), clock, vault.turn(name))
+    return TokenManager(obtain, partial(vault.load, name), partial(vault.save, name), clock, vault.turn(name))

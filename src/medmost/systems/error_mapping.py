@@ -16,11 +16,11 @@ import msgspec
 from medmost.domain.errors import Fatal, Meaning, MedmostError, Refused, Stale, Transient
 from medmost.domain.record import SYSTEM_NAMES, Side
 
-LONGEST_WISH = 3600.0
+MAX_RETRY_AFTER_SECONDS = 3600.0
 """The maximum delay in seconds that a system can request."""
 
 
-class Complaint(msgspec.Struct, frozen=True):
+class RemoteError(msgspec.Struct, frozen=True):
     """The error details that a system returned for a rejected request."""
 
     code: str
@@ -39,7 +39,9 @@ def title_en(side: Side) -> str:
     return SYSTEM_NAMES[side][1]
 
 
-def failure(side: Side, status: int, complaint: Complaint, retry_after: float | None) -> MedmostError:
+def error_for_status(
+    side: Side, status: int, complaint: RemoteError, retry_after: float | None
+) -> MedmostError:
     """Return the exception for an unexpected HTTP status."""
     ru, en = SYSTEM_NAMES[side]
     if status == 401:
@@ -50,7 +52,7 @@ def failure(side: Side, status: int, complaint: Complaint, retry_after: float | 
             arrived=False,
         )
     if status == 429:
-        return limited(side, retry_after)
+        return rate_limit_error(side, retry_after)
     # Some systems use status 500 even for version conflicts, so a recognized error code takes precedence.
     if status in (408, 425) or (status >= 500 and complaint.means is None):
         return Transient(
@@ -60,24 +62,26 @@ def failure(side: Side, status: int, complaint: Complaint, retry_after: float | 
             retry_after=retry_after,
         )
     if status < 400:
-        return page_error(side, f"status {status} was not expected", f"неожиданный код ответа {status}")
+        return invalid_response_error(
+            side, f"status {status} was not expected", f"неожиданный код ответа {status}"
+        )
     if complaint.means == "wait":
-        return put_off(side, retry_after)
+        return retry_later_error(side, retry_after)
     # Status 423 means that a user has locked the record.
     if complaint.means == "busy" or (status == 423 and complaint.means is None):
-        return put_off(side, retry_after, refused(side, complaint))
+        return retry_later_error(side, retry_after, rejection_error(side, complaint))
     if complaint.means == "stale" or (status in (410, 412) and complaint.means is None):
-        return moved_on(side)
+        return stale_error(side)
     if status == 403 and complaint.means is None:
         return Fatal(
             "MM-SYS-DENIED",
             f"{ru}: доступ закрыт ({complaint.code}): {complaint.reason}",
             f"{en} denies access ({complaint.code}): {complaint.reason}",
         )
-    return refused(side, complaint)
+    return rejection_error(side, complaint)
 
 
-def moved_on(side: Side) -> Stale:
+def stale_error(side: Side) -> Stale:
     """Return the error for a write whose expected version is not the record's current version."""
     return Stale(
         "MM-SYS-STALE",
@@ -86,13 +90,13 @@ def moved_on(side: Side) -> Stale:
     )
 
 
-def refuses_request(error: MedmostError) -> bool:
+def is_rejection(error: MedmostError) -> bool:
     """Return whether the system rejected this specific request, regardless of the HTTP status."""
     refusal = error.refusal if isinstance(error, Transient) else None
     return refusal is not None or isinstance(error, Refused | Stale) or error.code == "MM-SYS-DENIED"
 
 
-def refused(side: Side, complaint: Complaint) -> Refused:
+def rejection_error(side: Side, complaint: RemoteError) -> Refused:
     """Return the error for a request that the system rejected permanently."""
     return Refused(
         "MM-SYS-REFUSED",
@@ -105,7 +109,7 @@ def refused(side: Side, complaint: Complaint) -> Refused:
     )
 
 
-def unreachable(side: Side, cause: str) -> Transient:
+def unreachable_error(side: Side, cause: str) -> Transient:
     """Return the error for a failed connection attempt. The request cannot have taken effect."""
     return Transient(
         "MM-SYS-UNREACHABLE",
@@ -115,7 +119,7 @@ def unreachable(side: Side, cause: str) -> Transient:
     )
 
 
-def lost(side: Side, cause: str) -> Transient:
+def lost_response_error(side: Side, cause: str) -> Transient:
     """Return the error for a request that was sent but got no complete response. It may have taken effect."""
     return Transient(
         "MM-SYS-LOST",
@@ -125,7 +129,7 @@ def lost(side: Side, cause: str) -> Transient:
 
 
 @contextmanager
-def after_a_write(side: Side) -> Iterator[None]:
+def after_write(side: Side) -> Iterator[None]:
     """Report any error in the block as a lost response, because the preceding write has succeeded.
 
     For example, a read-back that is blocked by the local rate limit raises an error with `arrived=False`.
@@ -137,10 +141,10 @@ def after_a_write(side: Side) -> Iterator[None]:
         error.arrived = True
         raise
     except (Refused, Stale, Fatal) as error:
-        raise lost(side, error.code) from None
+        raise lost_response_error(side, error.code) from None
 
 
-def paused(side: Side, seconds: float) -> Transient:
+def breaker_open_error(side: Side, seconds: float) -> Transient:
     """Return the error for a request that was not sent because the circuit breaker is open."""
     return Transient(
         "MM-SYS-BREAKER",
@@ -151,7 +155,7 @@ def paused(side: Side, seconds: float) -> Transient:
     )
 
 
-def crowded(side: Side) -> Transient:
+def local_limit_error(side: Side) -> Transient:
     """Return the error for a request that local limits delayed past its deadline. Nothing was sent."""
     return Transient(
         "MM-SYS-BUSY",
@@ -161,7 +165,7 @@ def crowded(side: Side) -> Transient:
     )
 
 
-def limited(side: Side, retry_after: float | None) -> Transient:
+def rate_limit_error(side: Side, retry_after: float | None) -> Transient:
     """Return the error for a request that exceeds the system's rate limit."""
     return Transient(
         "MM-SYS-LIMIT",
@@ -172,11 +176,11 @@ def limited(side: Side, retry_after: float | None) -> Transient:
     )
 
 
-def put_off(side: Side, retry_after: float | None, refusal: Refused | None = None) -> Transient:
+def retry_later_error(side: Side, retry_after: float | None, refusal: Refused | None = None) -> Transient:
     """Return the error for a request that the system wants retried later.
 
-    Unlike `limited`, this does not affect other requests. If `refusal` is set, the system may still be
-    processing an earlier request with the same idempotency key, which may take effect.
+    Unlike `rate_limit_error`, this does not affect other requests. If `refusal` is set, the system may still
+    be processing an earlier request with the same idempotency key, which may take effect.
     """
     return Transient(
         "MM-SYS-WAIT",
@@ -188,12 +192,12 @@ def put_off(side: Side, retry_after: float | None, refusal: Refused | None = Non
     )
 
 
-def page_error(side: Side, en: str, ru: str = "неожиданный вид ответа") -> Transient:
+def invalid_response_error(side: Side, en: str, ru: str = "неожиданный вид ответа") -> Transient:
     """Return the error for a malformed response. The message must describe the problem without any values."""
     return Transient("MM-SYS-PAGE", f"{title_ru(side)}: {ru}", f"{title_en(side)}: {en}")
 
 
-def elsewhere(side: Side, found: str, expected: str) -> Fatal:
+def wrong_environment_error(side: Side, found: str, expected: str) -> Fatal:
     """Return the error for a system that reports a different environment than the configured one."""
     return Fatal(
         "MM-SYS-ENVIRONMENT",
@@ -202,7 +206,7 @@ def elsewhere(side: Side, found: str, expected: str) -> Fatal:
     )
 
 
-def credentials_refused(side: Side, complaint: Complaint) -> Fatal:
+def credentials_error(side: Side, complaint: RemoteError) -> Fatal:
     """Return the error for a rejected authentication request."""
     return Fatal(
         "MM-SYS-CREDENTIALS",
@@ -229,15 +233,15 @@ def retry_after(value: str | None, now: datetime, date: str | None = None) -> fl
         return None
     text = value.strip()
     if text.isascii() and text.isdigit():
-        return min(float(text[:9]), LONGEST_WISH)
+        return min(float(text[:9]), MAX_RETRY_AFTER_SECONDS)
     retry_at = _parse_http_date(text)
     if retry_at is None:
         return None
     seconds = (retry_at - (_parse_http_date(date) or now)).total_seconds()
-    return min(max(seconds, 0.0), LONGEST_WISH)
+    return min(max(seconds, 0.0), MAX_RETRY_AFTER_SECONDS)
 
 
-def until_reset(value: str | None, now: datetime, date: str | None = None) -> float | None:
+def seconds_until_reset(value: str | None, now: datetime, date: str | None = None) -> float | None:
     """Return the seconds until a rate limit resets, or None if the header is missing or invalid.
 
     The header contains either a number of seconds or a Unix timestamp.
@@ -248,7 +252,7 @@ def until_reset(value: str | None, now: datetime, date: str | None = None) -> fl
     seconds = float(text[:12])
     if seconds > _MIN_UNIX_TIMESTAMP:
         seconds -= (_parse_http_date(date) or now).timestamp()
-    return min(max(seconds, 0.0), LONGEST_WISH)
+    return min(max(seconds, 0.0), MAX_RETRY_AFTER_SECONDS)
 
 
 def _parse_http_date(text: str | None) -> datetime | None:

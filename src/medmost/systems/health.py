@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Awaitable
 
 from medmost.domain.errors import MedmostError
-from medmost.systems.clock_skew import Timekeeper
+from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Health
-from medmost.systems.http.client import Http
-from medmost.systems.http.tokens import TokenKeeper
+from medmost.systems.http.client import HttpClient
+from medmost.systems.http.tokens import TokenManager
 from medmost.systems.signing.signer import Signer
 
 
@@ -16,7 +16,7 @@ class HealthView:
     """A view of one system's health, derived from its recent requests."""
 
     def __init__(
-        self, http: Http, tokens: TokenKeeper | None, time: Timekeeper, signer: Signer | None = None
+        self, http: HttpClient, tokens: TokenManager | None, time: RemoteClock, signer: Signer | None = None
     ) -> None:
         self._http = http
         self._tokens = tokens
@@ -35,7 +35,7 @@ class HealthView:
             calls_per_minute=self._http.gate.calls_per_minute(),
             last_ok=last_ok.strftime("%Y-%m-%dT%H:%M:%SZ") if last_ok is not None else None,
             overloaded=self._http.gate.overloaded(),
-            retries_per_minute=self._http.gate.repeats_per_minute(),
+            retries_per_minute=self._http.gate.count_recent_retries(),
             retries_held_back=self._http.gate.traffic.held_back,
             environment=self._http.environment,
             skew_seconds=self._time.skew_seconds,

@@ -9,7 +9,7 @@ from medmost.domain.record import Observation, Side
 from medmost.systems.contract import Cursor, Health, System
 
 
-class Forwarding:
+class SystemProxy:
     """A wrapper that delegates to another system all methods that do not read or write records."""
 
     def __init__(self, system: System) -> None:

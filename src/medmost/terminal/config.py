@@ -15,13 +15,13 @@ def config_folder(folder: Path | None) -> Path:
     return (folder or Path(os.environ.get("MEDMOST_CONFIG") or ".")).resolve()
 
 
-def configured(folder: Path | None) -> Config:
+def load_command_config(folder: Path | None) -> Config:
     """Load the configuration, apply its system titles and print warnings about suspicious settings."""
-    from medmost.config.system_files import use_own_titles
+    from medmost.config.system_files import use_configured_titles
 
     config = load(folder)
-    use_own_titles(config)
-    warn_about(config)
+    use_configured_titles(config)
+    print_config_warnings(config)
     return config
 
 
@@ -31,12 +31,12 @@ def load(folder: Path | None) -> Config:
     return load_config(config_folder(folder), os.environ)
 
 
-def warn_about(config: Config) -> None:
+def print_config_warnings(config: Config) -> None:
     """Print warnings to stderr about misspelled environment variables and unusual webhook secrets."""
-    from medmost.config.environment import misspelt
+    from medmost.config.environment import misspelled_variables
     from medmost.config.validation import unusual_webhook_secrets
 
-    for variable, suggestion in misspelt(config, os.environ).items():
+    for variable, suggestion in misspelled_variables(config, os.environ).items():
         ru = f"Переменная {variable} не действует: такой настройки нет, есть {suggestion}"
         _warn(ru, f"The variable {variable} has no effect: the setting is called {suggestion}")
     for name in unusual_webhook_secrets(config):
@@ -49,6 +49,6 @@ def warn_about(config: Config) -> None:
 
 
 def _warn(ru: str, en: str) -> None:
-    from medmost.terminal.output import err, say  # slow to import and rarely needed
+    from medmost.terminal.output import err, localized  # slow to import and rarely needed
 
-    err.print(say(ru, en), markup=False)
+    err.print(localized(ru, en), markup=False)

@@ -19,20 +19,20 @@ from medmost.files.access import reason
 from medmost.operations.progress import Progress
 
 SOCKET = "medmost.sock"
-LONGEST_PATH = 107
+MAX_SOCKET_PATH_BYTES = 107
 """Maximum length of a Unix socket path on Linux, in bytes."""
 LINE_LIMIT = 64 * 1024 * 1024
 
 
 @contextlib.contextmanager
-def way_to_socket(folder: Path) -> Iterator[Path]:
+def short_socket_path(folder: Path) -> Iterator[Path]:
     """Yield a path to the control socket that is short enough and is valid until the block exits.
 
     A socket path is limited to 107 bytes, and a Cyrillic letter takes two. If the path is longer, the
     directory is accessed through an open file descriptor. The socket is in the same directory either way.
     """
     path = folder / SOCKET
-    if len(os.fsencode(path)) <= LONGEST_PATH:
+    if len(os.fsencode(path)) <= MAX_SOCKET_PATH_BYTES:
         yield path
         return
     descriptor = os.open(folder, os.O_PATH | os.O_DIRECTORY)
@@ -72,7 +72,7 @@ def ask(folder: Path, operation: str, args: dict[str, Any], progress: Progress) 
     request = message_line({"do": operation, "with": args})
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         try:
-            with way_to_socket(folder) as socket_path:
+            with short_socket_path(folder) as socket_path:
                 connection.connect(str(socket_path))
         except (FileNotFoundError, ConnectionRefusedError):
             return None

@@ -6,7 +6,7 @@ import io
 import sys
 
 
-def write_any_letter() -> None:
+def configure_output_encoding() -> None:
     """Switch to UTF-8 if a stream cannot encode Cyrillic, and replace other unsupported characters."""
     for stream in (sys.stdout, sys.stderr):
         if not isinstance(stream, io.TextIOWrapper):

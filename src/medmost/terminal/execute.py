@@ -16,8 +16,8 @@ import typer
 
 from medmost.domain.errors import MedmostError
 from medmost.operations.progress import Progress
-from medmost.terminal.config import configured
-from medmost.terminal.output import as_json, bars, complain, err, say
+from medmost.terminal.config import load_command_config
+from medmost.terminal.output import as_json, err, localized, print_error, progress_bars
 
 if TYPE_CHECKING:
     from medmost.config import Config
@@ -41,8 +41,8 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
         request.actor = actor()
     args = msgspec.to_builtins(request)
     try:
-        config = configured(folder)
-        with bars() as progress:
+        config = load_command_config(folder)
+        with progress_bars() as progress:
             outcome = ask_running(config.folder, request.operation, args, progress)
             if outcome is not None:
                 return outcome
@@ -50,7 +50,7 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
 
             return asyncio.run(_perform_locally(config, request.operation, args, progress))
     except MedmostError as error:
-        raise ended_by(error) from error
+        raise exit_for_error(error) from error
 
 
 def ask(
@@ -68,9 +68,9 @@ def ask(
 
 def act(folder: Path | None, request: Request[Any], json: bool) -> None:
     """Execute a state-changing operation, print a confirmation and exit."""
-    from medmost.terminal.results import done
+    from medmost.terminal.results import print_confirmation
 
-    ask(folder, request, json, at_terminal=done)
+    ask(folder, request, json, at_terminal=print_confirmation)
 
 
 def finish(
@@ -102,7 +102,7 @@ def finish(
         as_json(result)
     if limit and isinstance(result, list) and len(result) >= limit:
         ru = f"Показаны первые {len(result)}; список может быть длиннее, см. --limit"
-        err.print(say(ru, f"The first {len(result)} are shown; there may be more, see --limit"))
+        err.print(localized(ru, f"The first {len(result)} are shown; there may be more, see --limit"))
     raise typer.Exit(code)
 
 
@@ -111,9 +111,9 @@ def actor() -> str:
     return os.environ.get("SUDO_USER") or os.environ.get("USER") or "operator"
 
 
-def ended_by(error: MedmostError) -> typer.Exit:
+def exit_for_error(error: MedmostError) -> typer.Exit:
     """Print an error and return the exit to raise: 2 for invalid usage or configuration, otherwise 1."""
-    complain(error)
+    print_error(error)
     usage_prefixes = (
         "MM-CFG",
         "MM-CHANNEL",

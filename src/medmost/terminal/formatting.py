@@ -14,23 +14,23 @@ from medmost.i18n.names import kind_name, system_name
 from medmost.terminal.output import lang, out
 
 
-def words() -> Mapping[str, str]:
+def translations() -> Mapping[str, str]:
     """Return the console's translations for the current language. They are slow to load, so load lazily."""
     from medmost.i18n.texts import TEXTS
 
     return TEXTS[lang()]
 
 
-def named(name: str) -> str:
+def display_name(name: str) -> str:
     """Return the display name of a system or data type. Return any other name unchanged."""
     return system_name(name, lang()) if name in SYSTEM_NAMES else kind_name(name, lang())
 
 
-def in_words(name: str) -> str:
+def terminal_name(name: str) -> str:
     """Return the display name of a system, data type or stage, or `name` itself if output is piped."""
     if not out.is_terminal:
         return name
-    return stage(name) if named(name) == name else named(name)
+    return stage(name) if display_name(name) == name else display_name(name)
 
 
 def stage(name: str) -> str:
@@ -56,9 +56,9 @@ def table(*columns: str) -> Table:
     return result
 
 
-def counted(numbers: Mapping[str, Any], prefix: str = "") -> str:
+def format_counts(numbers: Mapping[str, Any], prefix: str = "") -> str:
     """Format the nonzero counts with their translated labels, as in `противоречие 8, не читается 4`."""
-    labels = words()
+    labels = translations()
     return ", ".join(
         f"{labels.get(prefix + name, name)} {number}" for name, number in numbers.items() if number
     )

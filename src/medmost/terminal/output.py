@@ -14,14 +14,14 @@ from rich.console import Console
 from medmost.domain.errors import MedmostError
 from medmost.operations.progress import Progress as Report
 
-WIDEST = 10_000
+PIPE_WIDTH = 10_000
 """Line width if the output is not a terminal, so that pipes and logs receive values without truncation."""
 
 
 def _console(*, stderr: bool = False) -> Console:
     """Create a console that prints text verbatim, because file names and URLs can resemble Rich markup."""
     is_terminal = (sys.stderr if stderr else sys.stdout).isatty()
-    width = None if is_terminal else WIDEST
+    width = None if is_terminal else PIPE_WIDTH
     return Console(stderr=stderr, markup=False, emoji=False, highlight=False, soft_wrap=True, width=width)
 
 
@@ -33,17 +33,17 @@ def lang() -> Literal["ru", "en"]:
     return "en" if os.environ.get("MEDMOST_LANG", "ru").lower().startswith("en") else "ru"
 
 
-def say(ru: str, en: str) -> str:
+def localized(ru: str, en: str) -> str:
     """Return the text for the current language."""
     return ru if lang() == "ru" else en
 
 
-def tell(ru: str, en: str, *, style: str = "") -> None:
+def print_localized(ru: str, en: str, *, style: str = "") -> None:
     """Print the text for the current language."""
-    out.print(say(ru, en), style=style)
+    out.print(localized(ru, en), style=style)
 
 
-def complain(error: MedmostError) -> None:
+def print_error(error: MedmostError) -> None:
     """Print an error to stderr."""
     err.print(error.text(lang()), style="red")
 
@@ -53,7 +53,7 @@ def as_json(value: Any) -> None:
 
 
 @contextmanager
-def bars() -> Iterator[Report]:
+def progress_bars() -> Iterator[Report]:
     """Yield a callback that displays a progress bar for each step. Disabled if stderr is not a terminal."""
     from rich.progress import (
         BarColumn,

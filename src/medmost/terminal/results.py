@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from medmost.terminal.formatting import named, words
-from medmost.terminal.output import out, say
+from medmost.terminal.formatting import display_name, translations
+from medmost.terminal.output import localized, out
 
-DONE: Final = {
+CONFIRMATIONS: Final = {
     "acknowledged": ("Взято в работу", "Acknowledged"),
     "added": ("Добавлен пользователь", "User added"),
     "applied": ("Действуют новые таблицы полей", "New mappings applied"),
@@ -42,15 +42,15 @@ OPERATIONS: Final = {
 }
 
 
-def done(result: dict[str, Any]) -> None:
+def print_confirmation(result: dict[str, Any]) -> None:
     """Print a confirmation line for each known key in an operation's result."""
     for name, value in result.items():
-        if name in DONE:
+        if name in CONFIRMATIONS:
             items = value if isinstance(value, list) else [value]
-            out.print(f"{say(*DONE[name])}: {', '.join(map(_format_item, items)) or '–'}")
+            out.print(f"{localized(*CONFIRMATIONS[name])}: {', '.join(map(_format_item, items)) or '–'}")
 
 
 def _format_item(item: Any) -> str:
     if isinstance(item, dict):  # a record that was checked again
-        return f"№ {item['pair']} ({words().get('state_' + item['state'], item['state'])})"
-    return named(str(item))
+        return f"№ {item['pair']} ({translations().get('state_' + item['state'], item['state'])})"
+    return display_name(str(item))

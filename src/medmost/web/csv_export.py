@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-FORMULA: Final = ("=", "+", "-", "@", "\t", "\r", "\n")
+FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r", "\n")
 """Prefixes that make a spreadsheet evaluate a cell. Such cells are escaped with an apostrophe."""
 _ALTERED_BY_SPREADSHEET: Final = re.compile(r"[0-9]{12,}|0[0-9]+|[0-9]+[eE][0-9]+|[0-9]{1,2}[-/.][0-9]{1,4}")
 """Values that a spreadsheet would alter: long numbers, leading zeros, and apparent exponents or dates."""
@@ -19,7 +19,7 @@ XLSX: Final = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet
 
 def as_csv(columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> bytes:
     """Return CSV for other programs, with commas as delimiters and numbers unchanged."""
-    return _write_csv(columns, ([no_formula(cell) for cell in row] for row in rows), ",")
+    return _write_csv(columns, ([escape_formula(cell) for cell in row] for row in rows), ",")
 
 
 def as_sheet_csv(columns: Sequence[str], rows: Sequence[Sequence[Any]], delimiter: str) -> bytes:
@@ -41,9 +41,9 @@ def _write_csv(columns: Sequence[str], rows: Iterable[Sequence[Any]], delimiter:
 
 def _preserve_as_text(cell: Any) -> Any:
     needs_quoting = isinstance(cell, str | int) and _ALTERED_BY_SPREADSHEET.fullmatch(str(cell))
-    return f'="{cell}"' if needs_quoting else no_formula(cell)
+    return f'="{cell}"' if needs_quoting else escape_formula(cell)
 
 
-def no_formula(cell: Any) -> Any:
+def escape_formula(cell: Any) -> Any:
     """Escape text that a spreadsheet would evaluate as a formula. Return other values unchanged."""
-    return f"'{cell}" if isinstance(cell, str) and cell.lstrip(" ").startswith(FORMULA) else cell
+    return f"'{cell}" if isinstance(cell, str) and cell.lstrip(" ").startswith(FORMULA_PREFIXES) else cell

@@ -10,19 +10,23 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from medmost.domain.values.moscow_time import Span, span_of_days
-from medmost.web.guards import Asked, signed_in
+from medmost.web.guards import WebRequest, optional_user
 
-OLDER: Final = ("1", "24", "72", "168")
+AGE_CHOICES: Final = ("1", "24", "72", "168")
 """Choices for the minimum age filter, in hours."""
-WHOSE: Final = ("mine", "free")
+ASSIGNEE_CHOICES: Final = ("mine", "free")
 ORDERS: Final = ("oldest", "newest", "field")
-_CHOICES: Final[Mapping[str, tuple[str, ...]]] = {"older": OLDER, "whose": WHOSE, "order": ORDERS}
+_CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
+    "older": AGE_CHOICES,
+    "whose": ASSIGNEE_CHOICES,
+    "order": ORDERS,
+}
 _MAX_FILTER_LENGTH: Final = 100
-PLACES: Final = 18
+MAX_DIGITS: Final = 18
 """A number in a URL must have fewer digits than this, so that any database can store it as an integer."""
 
 
-def list_query(request: Asked) -> dict[str, Any]:
+def list_query(request: WebRequest) -> dict[str, Any]:
     """Parse `kind`, `state` and the numeric cursor `after` from the query string. Ignore other parameters."""
     query: dict[str, Any] = {
         name: text for name in ("kind", "state") if (text := request.query_params.get(name))
@@ -30,45 +34,45 @@ def list_query(request: Asked) -> dict[str, Any]:
     after = request.query_params.get("after", "")
     return (
         query | {"after": int(after)}
-        if after.isascii() and after.isdigit() and len(after) < PLACES
+        if after.isascii() and after.isdigit() and len(after) < MAX_DIGITS
         else query
     )
 
 
-def choice_of(request: Asked, *names: str) -> dict[str, Any]:
+def parse_filters(request: WebRequest, *names: str) -> dict[str, Any]:
     """Return `kind`, `state`, `after` and the filters in `names` from the query string.
 
     Values that are not among a filter's choices are ignored.
     """
-    return list_query(request) | allowed({name: request.query_params.get(name, "") for name in names})
+    return list_query(request) | valid_filters({name: request.query_params.get(name, "") for name in names})
 
 
-def allowed(filters: Mapping[str, str]) -> dict[str, Any]:
+def valid_filters(filters: Mapping[str, str]) -> dict[str, Any]:
     """Return the filters that are not empty and have a valid value."""
     texts = {name: text.strip()[:_MAX_FILTER_LENGTH] for name, text in filters.items()}
     return {name: text for name, text in texts.items() if text and text in _CHOICES.get(name, (text,))}
 
 
-def as_request(request: Asked, selected: Mapping[str, Any]) -> dict[str, Any]:
+def to_operation_fields(request: WebRequest, selected: Mapping[str, Any]) -> dict[str, Any]:
     """Convert page filters to the fields of a list operation such as `ListConflictPage`."""
     fields = {name: value for name, value in selected.items() if name not in ("whose", "older")}
     if whose := selected.get("whose"):
-        user = signed_in(request)
+        user = optional_user(request)
         fields["assigned_to"] = user.name if user is not None and whose == "mine" else ""
     if older := selected.get("older"):
         fields["older"] = float(older)
     return fields
 
 
-def chosen_days(selected: Mapping[str, Any]) -> Span:
+def date_range_filter(selected: Mapping[str, Any]) -> Span:
     """Convert the `since` and `until` dates of a URL to the `since` and `before` fields of an operation."""
     return span_of_days(selected.get("since", ""), selected.get("until", ""))
 
 
-def chosen_number(selected: Mapping[str, Any], name: str) -> int | None:
+def integer_filter(selected: Mapping[str, Any], name: str) -> int | None:
     """Return a filter's value as an integer, or None if it is missing or invalid."""
     text = str(selected.get(name, ""))
-    return int(text) if text.isascii() and text.isdigit() and len(text) < PLACES else None
+    return int(text) if text.isascii() and text.isdigit() and len(text) < MAX_DIGITS else None
 
 
 def list_address(selected: Mapping[str, Any], **changes: Any) -> str:

@@ -14,14 +14,14 @@ from litestar.handlers import BaseRouteHandler
 
 from medmost.auth.roles import Right, SignedInUser
 from medmost.auth.sessions import Auth
-from medmost.auth.view_limits import CARDS
+from medmost.auth.view_limits import RECORD_ROUTES
 from medmost.domain.errors import Fatal
 from medmost.i18n.names import Lang
 
 log = structlog.get_logger("medmost.console")
-SAFE: Final = ("GET", "HEAD", "OPTIONS")
+SAFE_METHODS: Final = ("GET", "HEAD", "OPTIONS")
 CSRF_FIELD, CSRF_HEADER = "_csrf", "x-csrf-token"
-Asked = Request[Any, Any, Any]
+WebRequest = Request[Any, Any, Any]
 
 
 def language_cookie(secure: bool) -> str:
@@ -29,7 +29,7 @@ def language_cookie(secure: bool) -> str:
     return "__Host-lang" if secure else "lang"
 
 
-def page_language(request: Asked) -> Lang:
+def page_language(request: WebRequest) -> Lang:
     """Return the page language from `?lang=` or the language cookie. The default is Russian.
 
     Accept-Language is ignored because it is a poor indicator of a Moscow operator's preference.
@@ -40,13 +40,13 @@ def page_language(request: Asked) -> Lang:
     return "en" if requested == "en" else "ru"
 
 
-def signed_in(request: Asked) -> SignedInUser | None:
+def optional_user(request: WebRequest) -> SignedInUser | None:
     """Return the current user, or None on public routes."""
     user = request.scope.get("user")
     return user if isinstance(user, SignedInUser) else None
 
 
-def address_of(request: Asked) -> str:
+def client_address(request: WebRequest) -> str:
     """Return the client's IP address.
 
     With HTTPS, the console runs behind a reverse proxy that appends the address to `X-Forwarded-For`.
@@ -89,8 +89,10 @@ async def guard(connection: ASGIConnection[Any, Any, Any, Any], handler: BaseRou
             "Ваша роль входит с кодом из приложения: настройте его на странице /own",
             "your role requires a code from an authenticator app: set it up at /own",
         )
-    if connection.scope["path_template"] in CARDS:
-        await auth.open_card(user, connection.url.path, by_program=auth.cookie not in connection.cookies)
+    if connection.scope["path_template"] in RECORD_ROUTES:
+        await auth.count_record_view(
+            user, connection.url.path, by_program=auth.cookie not in connection.cookies
+        )
     if handler.opt.get("grave") and not user.fresh:
         raise Fatal(
             "MM-WEB-PROVE",
@@ -104,7 +106,7 @@ def _bearer_token(connection: ASGIConnection[Any, Any, Any, Any]) -> str | None:
     return token.strip() if scheme.lower() == "bearer" and token.strip() else None
 
 
-async def check_origin(request: Asked) -> None:
+async def check_origin(request: WebRequest) -> None:
     """Reject cross-site request forgery.
 
     Public routes use their own protection, such as webhook signatures. A public route that handles a form
@@ -113,14 +115,14 @@ async def check_origin(request: Asked) -> None:
     Raises:
         Fatal MM-WEB-CSRF: The request comes from another site, or its CSRF token is invalid.
     """
-    if request.method in SAFE:
+    if request.method in SAFE_METHODS:
         return
     opt = request.route_handler.opt
     if opt.get("right") == Right.OPEN:
         if opt.get("form") and not same_origin(request):
             raise _csrf_error()
         return
-    user = signed_in(request)
+    user = optional_user(request)
     if user is not None and request.app.state.gate.cookie not in request.cookies:
         return  # browsers never attach a bearer token automatically, so it cannot be used for CSRF
     submitted = request.headers.get(CSRF_HEADER)
@@ -131,7 +133,7 @@ async def check_origin(request: Asked) -> None:
         raise _csrf_error()
 
 
-def same_origin(request: Asked) -> bool:
+def same_origin(request: WebRequest) -> bool:
     """Return whether the request is same-origin according to its Fetch Metadata or Origin header.
 
     A request with neither header is accepted. It comes from a program, which has no browser cookies.
@@ -151,7 +153,7 @@ def _csrf_error() -> Fatal:
     )
 
 
-def way_back(target: str) -> str:
+def safe_redirect_target(target: str) -> str:
     """Return `target` if it is a local path that is safe to redirect to after sign-in, otherwise `/`."""
     parts = urlsplit(target)
     is_local = (

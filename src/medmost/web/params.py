@@ -10,7 +10,7 @@ from litestar.di import NamedDependency
 from litestar.params import PathParameter, QueryParameter, SkipValidation
 
 from medmost.auth.roles import Right, SignedInUser
-from medmost.web.guards import Asked, signed_in
+from medmost.web.guards import WebRequest, optional_user
 from medmost.web.ports import ConsolePorts
 
 OneKind = Annotated[str | None, QueryParameter(max_length=64, description="Only this data type")]
@@ -21,23 +21,23 @@ After = Annotated[
 ]
 
 
-Word = Annotated[str | None, QueryParameter(max_length=100)]
+ShortText = Annotated[str | None, QueryParameter(max_length=100)]
 
 
 Id = Annotated[int, PathParameter(ge=0, le=2**53)]
 
 
-A_PAGE: Final = 50
+LIST_PAGE_SIZE: Final = 50
 
 
-def asker(request: Asked) -> SignedInUser:
+def current_user(request: WebRequest) -> SignedInUser:
     """Return the current user on a route that requires authentication."""
-    user = signed_in(request)
+    user = optional_user(request)
     assert user is not None, "the guard rejects unauthenticated requests"
     return user
 
 
-def by_row(request: Asked) -> bool:
+def is_htmx_request(request: WebRequest) -> bool:
     """Return whether htmx sent the request from a list row, which expects the updated row in response."""
     return request.headers.get("hx-request") == "true"
 
@@ -52,7 +52,7 @@ Ports = NamedDependency[SkipValidation[ConsolePorts]]
 Row = TypeVar("Row")
 
 
-NOTHING: Final[Mapping[str, str]] = MappingProxyType({})
+EMPTY_MAPPING: Final[Mapping[str, str]] = MappingProxyType({})
 
 
 PAGE_SIZE: Final = 50

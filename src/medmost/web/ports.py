@@ -11,7 +11,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.i18n.names import Titles
 from medmost.operations.base import Answer, Attention, Request
-from medmost.systems.soap.envelope import HttpAnswer, IncomingCall
+from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from medmost.web.proxies import LOOPBACK
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ class Run(Protocol):
     async def __call__(self, request: Request[Answer]) -> Answer: ...
 
 
-SoapDoor = Callable[[IncomingCall], Awaitable[HttpAnswer]]
+SoapHandler = Callable[[IncomingCall], Awaitable[SoapResponse]]
 """A handler for incoming calls to a SOAP service that medmost provides."""
 
 
@@ -62,12 +62,12 @@ class ConsolePorts:
     support: str = ""
     linking: Linking | None = None
     provider: Provider | None = None
-    soap: Mapping[str, SoapDoor] = field(default_factory=dict)
+    soap: Mapping[str, SoapHandler] = field(default_factory=dict)
     trusted_proxies: Sequence[str] = LOOPBACK
     titles: Titles = field(default_factory=dict)
     kinds: Mapping[str, Kind] = field(default_factory=dict)
 
 
-async def told(result: T | Awaitable[T]) -> T:
+async def maybe_await(result: T | Awaitable[T]) -> T:
     """Return the result of a port that may be sync or async, awaiting it if necessary."""
     return await result if inspect.isawaitable(result) else result

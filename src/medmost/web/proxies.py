@@ -7,7 +7,7 @@ from typing import Final
 
 import structlog
 
-from medmost.systems.soap.envelope import Callers
+from medmost.systems.soap.envelope import NetworkAllowlist
 
 log = structlog.get_logger("medmost.console")
 LOOPBACK: Final = ("127.0.0.1", "::1")
@@ -18,7 +18,7 @@ class TrustedProxies:
     """The peers whose `X-Forwarded-For` header is believed. Any client can send that header."""
 
     def __init__(self, networks: Sequence[str] = LOOPBACK) -> None:
-        self._networks = Callers(networks) if networks else ()
+        self._networks = NetworkAllowlist(networks) if networks else ()
         self._reported: set[str] = set()
 
     def client_address(self, peer: str, forwarded_for: str) -> str:

@@ -30,7 +30,7 @@ from medmost.i18n.journal_entries import act_name, sentence
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
 from medmost.i18n.texts import TEXTS, stage_name
 from medmost.web.filters import kept_filters, list_address
-from medmost.web.guards import Asked, page_language, signed_in
+from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.menu import may_open, menu
 from medmost.web.responses import status_of
 
@@ -96,7 +96,9 @@ def field_name(kinds: Mapping[str, Kind], lang: Lang, kind: str, field: str) -> 
     )
 
 
-def rendered(template: str, lang: Lang, kind_titles: Titles = MappingProxyType({}), **values: Any) -> str:
+def render_template(
+    template: str, lang: Lang, kind_titles: Titles = MappingProxyType({}), **values: Any
+) -> str:
     """Render a template to a string.
 
     The context contains `values`, `lang`, the translations `t` and the current user `me`, which is None for
@@ -116,11 +118,13 @@ def rendered(template: str, lang: Lang, kind_titles: Titles = MappingProxyType({
 
 def page(template: str, lang: Lang, *, status_code: int = 200, **values: Any) -> Response[str]:
     """Render a template as an HTML response."""
-    return Response(rendered(template, lang, **values), media_type=MediaType.HTML, status_code=status_code)
+    return Response(
+        render_template(template, lang, **values), media_type=MediaType.HTML, status_code=status_code
+    )
 
 
-def screen(
-    request: Asked,
+def render_screen(
+    request: WebRequest,
     template: str,
     *,
     trouble: MedmostError | str | None = None,
@@ -135,7 +139,7 @@ def screen(
     """
     if isinstance(trouble, MedmostError):
         status_code = status_of(trouble)
-    lang, user = page_language(request), signed_in(request)
+    lang, user = page_language(request), optional_user(request)
     menu_groups = menu(user, request.url.path, TEXTS[lang]) if user else []
     kind_titles = request.app.state.get("titles", {})
     kinds: Mapping[str, Kind] = request.app.state.get("kinds", {})

@@ -87,12 +87,12 @@ def status_of(error: MedmostError) -> int:
     )
 
 
-def answers(schema: Any, code: int = 200, description: str = "Done") -> dict[int, ResponseSpec]:
+def response_specs(schema: Any, code: int = 200, description: str = "Done") -> dict[int, ResponseSpec]:
     """Return the OpenAPI specifications of a successful response and of all error responses."""
     return {code: ResponseSpec(schema, description=description, generate_examples=False)} | PROBLEMS
 
 
-def described(request: type[Request[Any]], tag: str, summary: str = "", **opt: Any) -> dict[str, Any]:
+def route_options(request: type[Request[Any]], tag: str, summary: str = "", **opt: Any) -> dict[str, Any]:
     """Return the route options derived from an operation: its permission, summary and error responses.
 
     The response schema comes from the handler's return type.

@@ -15,10 +15,10 @@ from msgspec import NODEFAULT, Struct, defstruct, field, structs
 
 from medmost.auth.roles import SignedInUser
 from medmost.operations.base import Request
-from medmost.web.guards import Asked
-from medmost.web.params import Id, Ports, asker
+from medmost.web.guards import WebRequest
+from medmost.web.params import Id, Ports, current_user
 from medmost.web.ports import ConsolePorts
-from medmost.web.responses import described
+from medmost.web.responses import route_options
 
 _METHODS: Final = {"GET": get, "POST": post, "PUT": put, "DELETE": delete}
 _PATH_PARAMETER_TYPES: Final = {"int": Id, "str": FromPath[str]}
@@ -56,17 +56,19 @@ def route(
         parameters["data"] = JSONBody[_body_type(operation, body)]  # type: ignore[misc]  # type created at runtime
 
     async def execute(
-        request: Asked, ports: ConsolePorts, data: Struct | None = None, **arguments: Any
+        request: WebRequest, ports: ConsolePorts, data: Struct | None = None, **arguments: Any
     ) -> Any:
         fields = {name.rstrip("_"): value for name, value in arguments.items()}
         user_fields = {
-            name: value for name, compute in by_user.items() if (value := compute(asker(request))) != ""
+            name: value
+            for name, compute in by_user.items()
+            if (value := compute(current_user(request))) != ""
         }
         return await ports.run(operation(**fields | user_fields, **(structs.asdict(data) if data else {})))
 
     (result_type,) = get_args(operation.__orig_bases__[-1])  # type: ignore[attr-defined]  # Request[…] or Act[…]
     execute.__name__ = operation.__name__  # Litestar derives the operation ID from this name
-    execute.__annotations__ = {"request": Asked, "ports": Ports, **parameters, "return": result_type}
+    execute.__annotations__ = {"request": WebRequest, "ports": Ports, **parameters, "return": result_type}
     defaults = {info.name: info.default for info in structs.fields(operation)}
     execute.__signature__ = Signature(  # type: ignore[attr-defined]  # Litestar inspects this signature
         [Parameter(name, Parameter.KEYWORD_ONLY) for name in ("request", "ports")]
@@ -80,7 +82,7 @@ def route(
         ]
     )
     handler: HTTPRouteHandler = _METHODS[method](
-        path, status_code=status, **described(operation, tag, **opt)
+        path, status_code=status, **route_options(operation, tag, **opt)
     )(execute)
     return handler
 

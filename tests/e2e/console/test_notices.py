@@ -20,10 +20,10 @@ from medmost.domain.errors import Refused
 from medmost.features.notifications import store as contacts
 from medmost.features.notifications.notifier import Notifier
 from medmost.features.notifications.self_checks import beat, certificate_events, disk_event
-from medmost.features.notifications.sender import apprise_send, recipients, usable
+from medmost.features.notifications.sender import apprise_send, is_valid_url, recipients
 from medmost.features.notifications.service import check_hosts
-from medmost.features.notifications.silences import EnteredPerson, NotifyPreferences, Silence
-from medmost.features.notifications.state import Event, NoticeBook, decode, encode
+from medmost.features.notifications.silences import ConsoleContact, NotifyPreferences, Silence
+from medmost.features.notifications.state import Event, NotifierState, decode, encode
 from support.console.server import office
 from support.e2e.smtp_server import Letters, mail_server, mailbox
 
@@ -64,12 +64,12 @@ class NotifierHarness:
     async def set_preferences(self, **changes: Any) -> None:
         """Change the notification preferences, as a user would in the console."""
         self.preferences = msgspec.structs.replace(self.preferences, **changes)
-        await self.notifier.heed()
+        await self.notifier.refresh_preferences()
 
-    async def load(self) -> NoticeBook | None:
+    async def load(self) -> NotifierState | None:
         return decode(self.stored) if self.stored else None
 
-    async def save(self, book: NoticeBook) -> None:
+    async def save(self, book: NotifierState) -> None:
         self.stored = encode(book)
         self.saves += 1
 
@@ -235,14 +235,14 @@ async def test_patient_mismatch_notifies_security_officer(event: str, code: str,
     assert "(3)" in harness.sent[0][1]
     await harness.advance(3 * 3600, step=60)
     harness.restart()
-    (incident,) = await harness.notifier.open_troubles()
+    (incident,) = await harness.notifier.open_incidents()
     assert (incident["notice"], incident["code"], incident["acknowledged"]) == (notice, code, False)
     assert await harness.notifier.unacknowledged() == [f"patient|emias|result|{code}"]
     await harness.set_preferences(acknowledged=harness.now)
-    assert await harness.notifier.open_troubles() == []
+    assert await harness.notifier.open_incidents() == []
     await harness.emit(event, system="emias", object_kind="result", code=code)
     await harness.advance(seconds=20)
-    assert [item["notice"] for item in await harness.notifier.open_troubles()] == [notice]
+    assert [item["notice"] for item in await harness.notifier.open_incidents()] == [notice]
 
 
 async def test_many_rejections_are_saved_once() -> None:
@@ -371,13 +371,13 @@ async def test_acknowledged_incident_is_not_escalated() -> None:
     assert await harness.notifier.unacknowledged() == ["outage|emias"]
     await harness.set_preferences(acknowledged=harness.now)
     assert await harness.notifier.unacknowledged() == []
-    assert [incident["acknowledged"] for incident in await harness.notifier.open_troubles()] == [True]
+    assert [incident["acknowledged"] for incident in await harness.notifier.open_incidents()] == [True]
     await harness.advance(20 * 60, step=10)
     await harness.emit("reachable")
     await harness.advance(60)
     assert {url for url, _, _ in harness.sent} == {"duty://one"}
     assert len(harness.sent) == 2
-    assert await harness.notifier.open_troubles() == []
+    assert await harness.notifier.open_incidents() == []
 
 
 async def test_acknowledgment_does_not_cover_later_incident() -> None:
@@ -443,7 +443,7 @@ async def test_console_rejects_private_network_address(tmp_path: Path) -> None:
     async with office(other_dir, notices=Notices(hosts=("10.0.0.5",))) as here:
         await here.does("notices.contact", **private)
         (person,) = here.app.notifier.people.values()
-        assert isinstance(person, EnteredPerson)
+        assert isinstance(person, ConsoleContact)
         assert person.checked
 
 
@@ -537,7 +537,7 @@ async def test_certificate_expiry_is_reported_at_each_threshold() -> None:
     for event in certificate_events(365, "gosuslugi", harness.now):
         await harness.notifier.event(event)
     await harness.advance(60)
-    assert await harness.notifier.open_troubles() == []
+    assert await harness.notifier.open_incidents() == []
     assert certificate_events(None, "gosuslugi", harness.now) == []
 
 
@@ -589,13 +589,13 @@ async def test_outage_is_delivered_by_smtp() -> None:
     inbox = Letters()
     with mail_server(inbox) as port:
         url = mailbox(port)
-        assert usable(url)
+        assert is_valid_url(url)
         now = START
 
-        async def load() -> NoticeBook | None:
+        async def load() -> NotifierState | None:
             return None
 
-        async def save(book: NoticeBook) -> None:
+        async def save(book: NotifierState) -> None:
             return None
 
         contacts = Contacts(support="Поддержка: 8-800", people=(Person(name="Дежурный", urls=(url,)),))
@@ -758,4 +758,4 @@ def test_url_is_split_into_recipients(url: str, count: int) -> None:
 
 @pytest.mark.parametrize("url", ["nowhere://x", "plain text", "mailto://"])
 def test_invalid_url_is_not_usable(url: str) -> None:
-    assert not usable(url)
+    assert not is_valid_url(url)

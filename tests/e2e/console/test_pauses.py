@@ -10,7 +10,7 @@ import pytest
 from medmost.domain.errors import Fatal
 from medmost.features.stages import pause_store
 from medmost.features.stages.pause_store import Pause
-from medmost.features.stages.pauses import end_pauses
+from medmost.features.stages.pauses import end_expired_pauses
 from medmost.store.controls import stages as kind_stages
 from support.console.server import Office, office
 
@@ -69,10 +69,10 @@ async def test_api_pauses_and_resumes_without_reason(here: Office) -> None:
 async def test_timed_pause_expires(here: Office) -> None:
     await here.does("pause", kind="visit", paused=True, minutes=1)
     await here.does("pause", kind="slot", paused=True)
-    assert await end_pauses(here.app) == []
+    assert await end_expired_pauses(here.app) == []
     expired = Pause(of="visit", until=here.town.context.clock.now() - 1)
-    await here.town.database.write(lambda tx: pause_store.begin(tx, expired))
-    assert await end_pauses(here.app) == ["visit"]
+    await here.town.database.write(lambda tx: pause_store.start_pause(tx, expired))
+    assert await end_expired_pauses(here.app) == ["visit"]
     stages = await here.town.database.read(kind_stages.stages)
     assert {kind for kind, (_, _, paused) in stages.items() if paused} == {"slot"}
     with pytest.raises(Fatal, match="MM-PAUSE-END"):

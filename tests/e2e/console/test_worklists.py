@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from medmost.features.assignments.service import LASTS
+from medmost.features.assignments.service import ASSIGNMENT_SECONDS
 from medmost.sync.engine.housekeeping import run_housekeeping
 from support.console.server import Office, office, policy
 from unit.store.test_retention import Always
@@ -111,7 +111,7 @@ async def test_assigned_record_is_resolved_only_by_assignee(here: Office) -> Non
     async with here.browser("operator") as anna, here.browser("senior") as boris:
         status, assignment = await anna.ask("POST", f"/api/v1/pairs/{pair}/take", {})
         assert (status, assignment["person"]) == (200, "operator")
-        assert assignment["until"] - assignment["since"] == LASTS
+        assert assignment["until"] - assignment["since"] == ASSIGNMENT_SECONDS
         assert (await boris.ask("GET", "/api/v1/assignments"))[1] == [assignment]
         status, problem = await boris.ask("POST", f"/api/v1/conflicts/{first}", {"take": "emias"})
         assert (status, problem["code"]) == (409, "MM-RECORD-TAKEN")
@@ -145,7 +145,7 @@ async def test_assignment_ends_on_resolution_release_or_expiry(
     await here.does("assignments.end", pair=pairs[1], actor="anna")
     assert await assigned_pairs() == []
     await here.does("assignments.take", pair=pairs[1], actor="anna")
-    advance_clock(here, monkeypatch, LASTS + 1)
+    advance_clock(here, monkeypatch, ASSIGNMENT_SECONDS + 1)
     assert await assigned_pairs() == []
     await here.does("assignments.take", pair=pairs[1], actor="boris")
 

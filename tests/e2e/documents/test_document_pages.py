@@ -12,11 +12,11 @@ import msgspec
 
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
-from medmost.features.documents.dictionaries.loader import take_in
-from medmost.features.documents.dry_run import KEPT
+from medmost.features.documents.dictionaries.loader import import_dictionary
+from medmost.features.documents.dry_run import SETTING_PREFIX
 from medmost.features.documents.schemas import CheckDocuments
 from medmost.features.documents.service import check_documents
-from medmost.features.documents.views import LARGEST
+from medmost.features.documents.views import MAX_SIGNATURE_BYTES
 from medmost.store.channels import documents
 from medmost.store.channels.documents import Contents, StoredDocument
 from medmost.store.controls import stages
@@ -49,7 +49,7 @@ async def waiting_document(here: Office) -> int:
 
     def keep(tx: Any) -> int:
         for sample in samples().values():
-            take_in(tx, town.context, sample, "anna")
+            import_dictionary(tx, town.context, sample, "anna")
         (row,) = pairs.by_ids(tx, town.context.cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
         file = drafts.make(tx, row, 1).body or MINIMAL_FILE
         document = StoredDocument(
@@ -78,7 +78,7 @@ async def test_signature_is_uploaded_through_page(tmp_path: Path) -> None:
         status, file = await client.ask("GET", f"/documents/{id_}/file")
         assert status == 200
         signer = make_signer("ecdsa", *map(str, ecdsa_files(tmp_path, DOCTOR)))
-        for wrong in (b"", b"hello", b"0" * (LARGEST + 1), await signer.sign_cms(file + b" ")):
+        for wrong in (b"", b"hello", b"0" * (MAX_SIGNATURE_BYTES + 1), await signer.sign_cms(file + b" ")):
             status, page = await bring(client, id_, wrong)
             assert (status, "MM-DOC-SIGNATURE" in page) == (400, True)
         assert (await bring(client, id_, await signer.sign_cms(file)))[0] == 303
@@ -124,7 +124,7 @@ async def test_shadow_stage_page_lists_missing_document_fields(tmp_path: Path) -
             stages.set_stage(tx, "result", "shadow")
             lacks = [{"ru": "Врач, СНИЛС: нет значения", "en": "Doctor, SNILS: none", "records": 3}]
             summary = {"at": 0.0, "whole": 5, "lacking": 3, "lacks": lacks}
-            set_setting(tx, f"{KEPT}.result", json.dumps(summary))
+            set_setting(tx, f"{SETTING_PREFIX}.result", json.dumps(summary))
 
         await env.town.database.write(plan)
         status, page = await client.ask("GET", "/gates/result")

@@ -11,7 +11,7 @@ from aiohttp.test_utils import TestServer
 
 from medmost.systems.http.transport import HttpRequest
 from medmost.systems.signing.signer import make_signer
-from medmost.systems.soap.envelope import HttpAnswer, IncomingCall
+from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from support.e2e.processes import Running, Systems, command, link_everyone, medmost, stand, until
 from support.fakes.remd import Register
 from support.signing_keys import ecdsa_files
@@ -76,13 +76,13 @@ async def taken(register: Register) -> bool:
 
 
 def door_of(running: Running) -> Any:
-    async def door(call: IncomingCall) -> HttpAnswer:
+    async def door(call: IncomingCall) -> SoapResponse:
         async with (
             aiohttp.ClientSession() as session,
             session.post(
                 f"{running.url}/remd", data=call.body, headers={"Content-Type": "text/xml"}
             ) as response,
         ):
-            return HttpAnswer(response.status, response.content_type, await response.read())
+            return SoapResponse(response.status, response.content_type, await response.read())
 
     return door

@@ -23,7 +23,7 @@ from medmost.features.citizen.sessions import Visit
 from medmost.features.status.collect import status
 from medmost.store.history import journal
 from medmost.systems.gosuslugi.login import EsiaAccount
-from medmost.systems.gosuslugi.policy_holders import Holder, Policy
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import Town, mappings, town
 
 NUMBER, CORRECTED, OLD = "7756410834123459", "7748410896000058", "7752410895000045"
@@ -50,7 +50,9 @@ class Life:
         """Return a session for Anna's account `oid`, for which ESIA lists these policies."""
         policies = tuple(Policy(number=policy_number, verified=True) for policy_number in numbers)
         account = EsiaAccount(
-            oid=oid, trusted=True, holders=(Holder(oid=oid, child=False, policies=policies, **ANNA),)
+            oid=oid,
+            trusted=True,
+            holders=(EsiaPolicyHolder(oid=oid, child=False, policies=policies, **ANNA),),
         )
         return Visit(state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account)
 

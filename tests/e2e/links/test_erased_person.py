@@ -147,7 +147,7 @@ async def plant(text: str, places: Places, urls: Mapping[str, str], prefix: str)
         state.execute("INSERT INTO setting (name, value) VALUES ('planted', ?)", (text,))
     with closing(sqlite3.connect(places.copies / "second.db")) as copy, copy:
         cipher = Cipher(base64.b64decode((places.settings / "medmost.key").read_text()))
-        key_ring.follow(copy, cipher)
+        key_ring.refresh_keys(copy, cipher)
         query = "SELECT id, patient_index FROM pair WHERE patient_index IS NOT NULL LIMIT 1"
         pair, patient = copy.execute(query).fetchone()
         body = cipher.seal("pair.g", pair, patient, text.encode())  # encrypted without the patient's key

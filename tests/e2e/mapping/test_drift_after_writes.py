@@ -19,7 +19,7 @@ from medmost.store.controls import drift
 from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import Write
-from medmost.systems.error_mapping import crowded
+from medmost.systems.error_mapping import local_limit_error
 from support.console.conflicts import listed_conflicts
 from support.memory.app import Town, town
 from support.memory.systems import MemorySystem
@@ -239,7 +239,7 @@ async def test_hold_ends_while_write_is_in_flight(tmp_path: Path) -> None:
         async def write(_: Write) -> Any:
             env.emias.write = send  # type: ignore[method-assign]
             await let_go(env)
-            raise crowded(Side.EMIAS)
+            raise local_limit_error(Side.EMIAS)
 
         with shows(env.emias, hides("phone")):
             for ref in refs[:4]:

@@ -14,12 +14,12 @@ import pytest
 from contract.system_ends import End, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
-from medmost.features.checks.connectivity import TROUBLES, check
+from medmost.features.checks.connectivity import ERROR_FINDINGS, check
 from medmost.features.checks.findings import ADVICE, CheckReport
 from medmost.features.checks.schemas import CheckFinding
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Health
-from medmost.systems.error_mapping import limited
+from medmost.systems.error_mapping import rate_limit_error
 from support.memory.systems import MemorySystem, both_systems
 
 MAPPINGS = load_mappings()
@@ -86,7 +86,7 @@ async def test_every_problem_includes_advice(systems: dict[Side, MemorySystem]):
     assert not [finding for finding in report.findings if finding.severity == "ok" and finding.todo_ru]
     assert set(ADVICE) == set(re.findall(r'findings\.(?:say|met)\(\s*"([A-Z]+)"', CHECK_SOURCE)) - {
         "REACHABLE"
-    } | {entry[0] for entry in TROUBLES.values()} | {"ANSWER"}
+    } | {entry[0] for entry in ERROR_FINDINGS.values()} | {"ANSWER"}
 
 
 class RateLimitedSystem(MemorySystem):
@@ -99,7 +99,7 @@ class RateLimitedSystem(MemorySystem):
         return (
             await super().probe()
             if self.probe_count <= 20
-            else self.state.with_trouble(limited(self.side, 30.0))
+            else self.state.with_trouble(rate_limit_error(self.side, 30.0))
         )
 
 

@@ -192,11 +192,15 @@ async def test_clerk_reviews_only_own_organization(people: Clerks) -> None:
     context, database = people.here.context, people.here.database
     with pytest.raises(Fatal, match="MM-ENTRY-NONE"):
         await database.write(
-            lambda tx: review.judge(tx, context, comparison.id, "emias", "clerk", organization="1.2.3")
+            lambda tx: review.record_verdict(
+                tx, context, comparison.id, "emias", "clerk", organization="1.2.3"
+            )
         )
     organization = comparison.organization
     await database.write(
-        lambda tx: review.judge(tx, context, comparison.id, "gosuslugi", "clerk", organization=organization)
+        lambda tx: review.record_verdict(
+            tx, context, comparison.id, "gosuslugi", "clerk", organization=organization
+        )
     )
     assert (await people.found("gosuslugi"))[0].judged_by == "clerk"
 

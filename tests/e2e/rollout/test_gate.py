@@ -119,7 +119,9 @@ async def test_incorrect_mapping_blocks_promotion(tmp_path: Path) -> None:
         systems = people.here.systems
     async with clerks(tmp_path, systems=systems) as people:  # restart with the correct mapping
         await people.here.database.write(lambda tx: kind_stages.set_stage(tx, "policy", "double-entry"))
-        await people.here.database.write(lambda tx: transitions.renew(tx, people.here.context, DEMO))
+        await people.here.database.write(
+            lambda tx: transitions.start_needed_rounds(tx, people.here.context, DEMO)
+        )
         await enter_policies(people, REQUIRED_MATCHES, first=100)
         await people.audited("policy")
         assert (await people.gate("policy")).open
@@ -227,4 +229,6 @@ async def test_shadow_stage_requests_review_of_a_sample(tmp_path: Path) -> None:
             await people.judge(comparison, "right")
         await people.audited("organization")
         assert (await people.gate("organization")).open
-        await people.here.database.read(lambda tx: monitor.due(tx, people.here.context, people.settings))
+        await people.here.database.read(
+            lambda tx: monitor.writes_due_for_sampling(tx, people.here.context, people.settings)
+        )

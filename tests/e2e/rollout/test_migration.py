@@ -11,9 +11,9 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.runs.migration.dry_run import Plan, plan_migration, value_shape
+from medmost.features.runs.migration.dry_run import Plan, mask_value, plan_migration
 from medmost.features.runs.migration.report import write_plan
-from medmost.systems.error_mapping import limited, lost
+from medmost.systems.error_mapping import lost_response_error, rate_limit_error
 from support.e2e.acting import policies_at_both
 from support.e2e.migrating import migrate
 from support.e2e.processes import Systems, command, stand
@@ -77,7 +77,7 @@ async def test_polling_waits_for_rate_limit(tmp_path: Path) -> None:
             if rejections:
                 rejections.pop()
                 here.emias.meanwhile("page", rate_limit)
-                raise limited(Side.EMIAS, 0.01)
+                raise rate_limit_error(Side.EMIAS, 0.01)
 
         rejections = [1, 2]
         here.emias.meanwhile("page", rate_limit)
@@ -98,7 +98,7 @@ async def test_polling_survives_transient_failures(tmp_path: Path, monkeypatch: 
             if failures:
                 failures.pop()
                 here.emias.meanwhile("page", time_out)
-                raise lost(Side.EMIAS, "timeout")
+                raise lost_response_error(Side.EMIAS, "timeout")
 
         failures = [1, 2]
         here.emias.meanwhile("page", time_out)
@@ -112,7 +112,7 @@ async def test_polling_survives_transient_failures(tmp_path: Path, monkeypatch: 
 
 def test_masked_value_reveals_only_its_shape() -> None:
     values: list[Any] = [None, "Мостова", "М", True, [{"a": 1}]]
-    assert [value_shape(value) for value in values] == ["–", "М… (7)", "…", "…", "[1]"]
+    assert [mask_value(value) for value in values] == ["–", "М… (7)", "…", "…", "[1]"]
 
 
 @pytest.mark.slow

@@ -21,7 +21,7 @@ from medmost.config import write_defaults
 from medmost.domain.errors import MedmostError
 from medmost.features.access.config_editor import Installation
 from medmost.features.access.registration import register
-from medmost.features.access.service import Standing, fill, standing
+from medmost.features.access.service import RegistrationStatus, apply_answers, standing
 from stand.running import Running as InProcess
 from stand.running import running_stand
 from support.e2e.newcomer import OPERATOR, ORGANIZATION, answers_file, empty_stand
@@ -93,9 +93,9 @@ class Registration:
     def secrets(self) -> dict[str, str]:
         return {file.name: file.read_text() for file in (self.installation.folder / "secrets").iterdir()}
 
-    async def register(self, **changed: str) -> Standing:
+    async def register(self, **changed: str) -> RegistrationStatus:
         answers = self.answers | changed
-        fill(self.installation, answers)
+        apply_answers(self.installation, answers)
         await register(self.installation, answers)
         return standing(self.installation)
 
@@ -164,7 +164,9 @@ async def test_certificate_for_another_key_is_rejected(walk: Registration, tmp_p
     other_certificate = walk.installation.secret("gosuslugi.cert.pem")
     write_defaults(tmp_path / "other")
     with pytest.raises(MedmostError, match="MM-ACC-CERTIFICATE") as raised:
-        fill(Installation(tmp_path / "other"), walk.answers | {"gosuslugi.certificate": other_certificate})
+        apply_answers(
+            Installation(tmp_path / "other"), walk.answers | {"gosuslugi.certificate": other_certificate}
+        )
     assert "не на ключ" in raised.value.ru
 
 

@@ -14,8 +14,8 @@ import pytest
 from litestar import Litestar
 
 from e2e.console.test_console import House
-from medmost.auth.sessions import ABSOLUTE, FRESH, IDLE
-from medmost.auth.throttle import TRIES, WITHIN
+from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS, MAX_SESSION_SECONDS, REAUTH_AFTER_SECONDS
+from medmost.auth.throttle import MAX_FAILURES_PER_ADDRESS, WINDOW_SECONDS
 from medmost.console.app import make_console
 from medmost.domain.errors import Transient
 from medmost.server.http import serve
@@ -113,11 +113,11 @@ async def test_wrong_password_and_unknown_user_get_same_response(door: Door) -> 
 
 async def test_repeated_failures_lock_sign_in_temporarily(door: Door) -> None:
     async with door.browser() as client:
-        for _ in range(TRIES):
+        for _ in range(MAX_FAILURES_PER_ADDRESS):
             assert await sign_in(client, "operator", "wrong-password") == 401
         assert await sign_in(client, "operator") == 429
         assert await sign_in(client, "viewer") == 303
-        door.clock.at += WITHIN + 1
+        door.clock.at += WINDOW_SECONDS + 1
         assert await sign_in(client, "operator") == 303
 
 
@@ -133,13 +133,19 @@ async def test_lockout_does_not_affect_other_addresses(tmp_path: Path) -> None:
             async with client.post("/sign-in", data=form, headers=headers, allow_redirects=False) as response:
                 return response.status
 
-        assert [await attempt("203.0.113.5", "wrong-password") for _ in range(TRIES + 1)] == [401] * TRIES + [
-            429
-        ]
+        assert [
+            await attempt("203.0.113.5", "wrong-password") for _ in range(MAX_FAILURES_PER_ADDRESS + 1)
+        ] == [401] * MAX_FAILURES_PER_ADDRESS + [429]
         assert await attempt("198.51.100.1", PASSWORD) == 303
 
 
-@pytest.mark.parametrize(("step", "steps"), [(IDLE + 1, 1), (IDLE - 1, int(ABSOLUTE // (IDLE - 1)) + 1)])
+@pytest.mark.parametrize(
+    ("step", "steps"),
+    [
+        (IDLE_TIMEOUT_SECONDS + 1, 1),
+        (IDLE_TIMEOUT_SECONDS - 1, int(MAX_SESSION_SECONDS // (IDLE_TIMEOUT_SECONDS - 1)) + 1),
+    ],
+)
 async def test_session_has_idle_and_absolute_timeouts(door: Door, step: float, steps: int) -> None:
     async with door.browser() as client:
         assert await sign_in(client, "operator") == 303
@@ -201,7 +207,7 @@ async def test_sensitive_action_requires_reauthentication(door: Door) -> None:
         assert await sign_in(client, "admin") == 303
         csrf_token = await csrf(client)
         headers = {"Accept": "text/html", "Referer": f"{door.url}/users?said=user"}
-        door.clock.at += FRESH + 1
+        door.clock.at += REAUTH_AFTER_SECONDS + 1
         async with client.post(
             "/users", data={"_csrf": csrf_token}, headers=headers, allow_redirects=False
         ) as response:

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from medmost.config.secrets import outside_key
+from medmost.config.secrets import resolve_master_key
 from medmost.crypto import vault as vault_key
 from medmost.crypto.master_key import KeyUnavailable
 from medmost.domain.errors import Fatal
@@ -220,7 +220,7 @@ async def test_startup_waits_for_sealed_vault(
 
 async def test_vault_access_errors_are_explained(vault: dict[str, Any], tmp_path: Path) -> None:
     def key(name: str = "medmost", token: str = "") -> Any:
-        return outside_key(tmp_path, {}, vault_reference(tmp_path, vault, name, token))
+        return resolve_master_key(tmp_path, {}, vault_reference(tmp_path, vault, name, token))
 
     ciphertext = key().seal(b"keys")
     assert key().open(ciphertext) == b"keys"
@@ -250,7 +250,9 @@ async def test_vault_connection_errors_are_explained(
     write_secret(tmp_path, "vault-token", "any")
 
     def error_message(address: str) -> str:
-        key = outside_key(tmp_path, {}, f"vault:{address}/transit/medmost?token=file:secrets/vault-token")
+        key = resolve_master_key(
+            tmp_path, {}, f"vault:{address}/transit/medmost?token=file:secrets/vault-token"
+        )
         with pytest.raises(KeyUnavailable) as raised:
             key.seal(b"")
         assert raised.value.code == "MM-KEY-AWAY"
@@ -265,9 +267,9 @@ async def test_vault_connection_errors_are_explained(
 
 
 async def test_pkcs11_errors_are_explained(tokens: dict[str, str], tmp_path: Path) -> None:
-    key = outside_key(tmp_path, {}, pkcs11_reference(tmp_path))
+    key = resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path))
     ciphertext = key.seal(b"keys")
-    assert outside_key(tmp_path, {}, pkcs11_reference(tmp_path)).open(ciphertext) == b"keys"
+    assert resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path)).open(ciphertext) == b"keys"
     with pytest.raises(ValueError, match="Error"):
         key.open(ciphertext[:-1] + bytes([ciphertext[-1] ^ 1]))
     for labels, message in (
@@ -275,10 +277,10 @@ async def test_pkcs11_errors_are_explained(tokens: dict[str, str], tmp_path: Pat
         ("token=medmost;object=lost", "no key lost"),
     ):
         with pytest.raises(KeyUnavailable, match=message):
-            outside_key(tmp_path, {}, pkcs11_reference(tmp_path, labels=labels)).seal(b"")
+            resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path, labels=labels)).seal(b"")
     for _ in range(20):  # a token that counts failed PIN attempts would be locked long before this
         with pytest.raises(KeyUnavailable, match="rejected the PIN") as raised:
-            outside_key(tmp_path, {}, pkcs11_reference(tmp_path, pin="9999")).seal(b"")
+            resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path, pin="9999")).seal(b"")
         assert "9999" not in str(raised.value)
     write_secret(tmp_path, "pin", "1234")
     assert key.seal(b"mended")
@@ -299,6 +301,6 @@ async def test_pkcs11_errors_are_explained(tokens: dict[str, str], tmp_path: Pat
 )  # fmt: skip
 async def test_invalid_key_reference_is_rejected(tmp_path: Path, reference: str) -> None:
     with pytest.raises(Fatal) as raised:
-        outside_key(tmp_path, {}, reference)
+        resolve_master_key(tmp_path, {}, reference)
     assert raised.value.code == "MM-CFG-SECRET"
     assert "hvs.plain" not in str(raised.value)

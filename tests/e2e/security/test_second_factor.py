@@ -61,7 +61,7 @@ async def enroll(here: Office, client: Client) -> tuple[Authenticator, list[str]
         r"<li><code>([A-Z2-7-]+)</code>",
         await fetch_page(client, "/own/code", secret=secret, code=authenticator.current_code()),
     )
-    assert len(recovery_codes) == second_factor.SPARE
+    assert len(recovery_codes) == second_factor.RECOVERY_CODE_COUNT
     return authenticator, recovery_codes
 
 

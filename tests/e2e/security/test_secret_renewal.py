@@ -21,7 +21,7 @@ from medmost.config import load_config
 from medmost.config.settings import Secrets
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.keys.secret_reload import DAY, SecretRenewal, check_secrets, tell_of_old_secrets
+from medmost.features.keys.secret_reload import DAY, SecretReloader, check_secrets, notify_of_old_secrets
 from medmost.store.backends.postgresql_connection import Server
 from medmost.sync.inbound.webhooks import SECRET_GRACE_SECONDS, Receiver
 from support.console.server import Office, office
@@ -69,7 +69,7 @@ async def test_new_secrets_are_used_without_a_restart(tmp_path: Path) -> None:
         old_key_id = await issue_secrets(systems, call)
         environ = {**os.environ, **systems.environ, "MEDMOST_SYSTEMS__EMIAS__CLIENT_ID": CLIENT}
         async with open_app(load_config(systems.folder, environ)) as app:
-            emias, renewal = app.systems[Side.EMIAS], SecretRenewal(app)
+            emias, renewal = app.systems[Side.EMIAS], SecretReloader(app)
             assert (await emias.probe()).trouble is None
             assert not await renewal.look()
             await issue_secrets(systems, call)
@@ -86,10 +86,10 @@ async def test_partially_written_secret_is_ignored(tmp_path: Path) -> None:
         for text, expected in (("", "k"), ("new\n", "new"), ("two lines\nof it", "new")):
             file.write_text(text)
             file.chmod(0o600)
-            await SecretRenewal(here.app).look()
+            await SecretReloader(here.app).look()
             assert here.app.config.systems.emias.api_key == expected
         file.unlink()
-        assert not await SecretRenewal(here.app).look()
+        assert not await SecretReloader(here.app).look()
 
 
 async def test_old_webhook_secret_is_valid_during_grace_period(
@@ -146,16 +146,16 @@ async def test_old_secret_is_reported_until_rotated(tmp_path: Path, monkeypatch:
                 lambda tx: tx.execute("DELETE FROM credential WHERE name = 'secrets'")
             )
             assert [finding.ru.partition(":")[0] for finding in await check_secrets(here.app)] == expected
-        await tell_of_old_secrets(here.app)
-        (incident,) = await here.app.notifier.open_troubles()
+        await notify_of_old_secrets(here.app)
+        (incident,) = await here.app.notifier.open_incidents()
         assert (incident["event"], incident["system"]) == ("secret", "emias")
         file.write_text("new")
-        assert await SecretRenewal(here.app).look()
-        await tell_of_old_secrets(here.app)
+        assert await SecretReloader(here.app).look()
+        await notify_of_old_secrets(here.app)
         assert await check_secrets(here.app) == []
         advance_clock(here, 60, monkeypatch)
         await here.app.notifier.tick()
-        assert await here.app.notifier.open_troubles() == []
+        assert await here.app.notifier.open_incidents() == []
 
 
 def test_secret_can_be_read_from_command(tmp_path: Path) -> None:

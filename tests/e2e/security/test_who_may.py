@@ -27,7 +27,7 @@ from medmost.store.controls.comparisons import Comparison
 from medmost.store.controls.trials import Proposal
 from medmost.store.transaction import Transaction
 from medmost.systems.settings import FerSettings
-from medmost.systems.soap.envelope import HttpAnswer, IncomingCall
+from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from medmost.web.ports import ConsolePorts
 from support.console.populated import SOMEBODY
 from support.console.server import Client, Office, office
@@ -62,8 +62,8 @@ class SoapBackend(Idle):
     """A backend that also has the SOAP endpoints for КУ ФЭР and РЭМД, which authorize their own callers."""
 
     def ports(self) -> ConsolePorts:
-        async def reject(_: IncomingCall) -> HttpAnswer:
-            return HttpAnswer(500, "text/xml", b"")
+        async def reject(_: IncomingCall) -> SoapResponse:
+            return SoapResponse(500, "text/xml", b"")
 
         return replace(super().ports(), soap={FerSettings().path: reject, callbacks.PATH: reject})
 

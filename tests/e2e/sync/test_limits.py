@@ -15,7 +15,7 @@ from medmost.domain.brakes import Limit
 from medmost.domain.record import BOTH, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.mapping.drift.classify import Finding
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import drift
 from medmost.sync.engine.engine import Engine
@@ -80,7 +80,7 @@ async def test_every_worker_applies_changed_limit(fresh_postgresql: FreshDatabas
     first_db, second_db = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
     engine = Engine(
-        Context(dict(mappings()), Cipher(MASTER)), second_db, dict(systems), Doorbell(), PollInterval()
+        Context(dict(mappings()), Cipher(MASTER)), second_db, dict(systems), Wakeup(), PollInterval()
     )
     stop = asyncio.Event()
     heeding = asyncio.create_task(LiveSettings(CONFIG, engine).keep(stop, every=0.05))
@@ -102,7 +102,7 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
     first_db, second_db = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
     first, engine = [
-        Engine(Context(dict(mappings()), Cipher(MASTER)), database, dict(systems), Doorbell(), PollInterval())
+        Engine(Context(dict(mappings()), Cipher(MASTER)), database, dict(systems), Wakeup(), PollInterval())
         for database in (first_db, second_db)
     ]
     stop = asyncio.Event()

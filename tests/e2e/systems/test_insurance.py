@@ -9,7 +9,7 @@ import pytest
 from lxml import etree
 
 from medmost.domain.record import Side
-from medmost.features.insurance.checker import Witness
+from medmost.features.insurance.checker import PolicyChecker
 from medmost.store.channels.policy_checks import DAY
 from support.console.server import office, policy
 from support.e2e.processes import Systems, answered, ask, command, medmost, stand, until
@@ -119,8 +119,8 @@ async def test_pages_show_register_result(tmp_path: Path) -> None:
         register, town = Register(), env.town
         register.knows[number] = person((number, False), ("7756410834100001", True))
         emias = town.engine.pollers[Side.EMIAS]
-        witness = Witness(town.context, town.database, emias, register, every=DAY, per_minute=60)
-        assert await witness.ask_next()
+        witness = PolicyChecker(town.context, town.database, emias, register, every=DAY, per_minute=60)
+        assert await witness.run_next_query()
         ((pair, conflict),) = await town.database.read(
             lambda tx: tx.execute(
                 "SELECT pair, id FROM conflict WHERE pair IN (SELECT pair FROM policy_check)"

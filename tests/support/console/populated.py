@@ -122,9 +122,9 @@ def _add_review_items(tx: Transaction, here: Office, pair: int) -> int:
             found_at=now,
         ),
     )
-    approved = mapping_versions.known(tx, "approved")["slot"]
+    approved = mapping_versions.in_state(tx, "approved")["slot"]
     changed = mapping_versions.Version("slot", "0" * 64, approved.rule, "waiting", now, "")
-    mapping_versions.keep(tx, changed)
+    mapping_versions.save(tx, changed)
     trials.propose(tx, Proposal(kind="policy", stage="roll-out:1", proposed_by=SOMEBODY, proposed_at=now))
     to_review, to_correct = (
         Comparison(

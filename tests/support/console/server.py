@@ -26,8 +26,8 @@ from medmost.console.app import make_console
 from medmost.dispatch import operate
 from medmost.domain.record import Side
 from medmost.features.documents.cda.editions import load_editions
-from medmost.features.documents.drafts import Drafts
-from medmost.features.notifications.forwarding import notifier_of
+from medmost.features.documents.drafts import DraftBuilder
+from medmost.features.notifications.forwarding import create_notifier
 from medmost.metrics import Metrics
 from medmost.server.http import serve
 from medmost.server.run import console_ports
@@ -87,13 +87,13 @@ def app_of(here: Town, folder: Path, config: Config = CONFIG) -> App:
         systems=dict(here.systems),
         engine=here.engine,
         receivers={},
-        notifier=notifier_of(config, here.database, here.context),
+        notifier=create_notifier(config, here.database, here.context),
         bell=here.engine.bell,
         metrics=Metrics(here.context.mappings),
         mapping_hash="0" * 64,
         subscribe=_no_subscription,
         pulse=Throughput(),
-        drafts=Drafts(here.context, load_editions()),
+        drafts=DraftBuilder(here.context, load_editions()),
     )
 
 

@@ -31,7 +31,7 @@ PASSWORD = "Stand-pult-1"
 @cache
 def _password_hash() -> str:
     with ThreadPoolExecutor(1) as thread:  # the test's event loop is already running in this thread
-        return thread.submit(lambda: asyncio.run(passwords.hashed(PASSWORD))).result()
+        return thread.submit(lambda: asyncio.run(passwords.hash_password(PASSWORD))).result()
 
 
 def add_people(tx: Transaction) -> None:

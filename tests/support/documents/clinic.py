@@ -10,16 +10,16 @@ from typing import Any
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.features.documents import signing_queue
-from medmost.features.documents.channel import Documents
-from medmost.features.documents.dictionaries.loader import take_in
-from medmost.features.documents.drafts import Drafts
-from medmost.features.documents.remd.callbacks import take_result
-from medmost.features.documents.remd.client import Remd
+from medmost.features.documents.channel import RemdChannel
+from medmost.features.documents.dictionaries.loader import import_dictionary
+from medmost.features.documents.drafts import DraftBuilder
+from medmost.features.documents.remd.callbacks import apply_result
+from medmost.features.documents.remd.client import RemdClient
 from medmost.features.documents.remd.registration import Registration
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records import deliveries
-from medmost.systems.channels import Channelled
+from medmost.systems.channels import ChannelRouter
 from medmost.systems.contract import HandsOverDocuments
 from medmost.systems.signing.signer import make_signer
 from support.documents.samples import EDITIONS, samples
@@ -40,7 +40,7 @@ async def clinic(
     folder: Path,
     *command: str,
     clock: HandClock | None = None,
-    remd: Remd | None = None,
+    remd: RemdClient | None = None,
     systems: dict[Side, MemorySystem] | None = None,
     emias: HandsOverDocuments | None = None,
     editions: Mapping[str, Sequence[str]] = NEWEST,
@@ -53,20 +53,20 @@ async def clinic(
     """
     about: dict[str, Any] = {"channels": CHANNELS, "clock": clock or HandClock(), "people": True}
     async with town(folder, systems=systems, **about) as here:
-        drafts = Drafts(here.context, EDITIONS, editions)
+        drafts = DraftBuilder(here.context, EDITIONS, editions)
         signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
         registration = (
-            Registration(here.context, here.database, drafts.shelf, remd, take_result) if remd else None
+            Registration(here.context, here.database, drafts.shelf, remd, apply_result) if remd else None
         )
-        channel = Documents(here.context, here.database, drafts, signer, command, registration, emias)
-        there = Channelled(here.gosuslugi, dict.fromkeys(CHANNELS, channel))
+        channel = RemdChannel(here.context, here.database, drafts, signer, command, registration, emias)
+        there = ChannelRouter(here.gosuslugi, dict.fromkeys(CHANNELS, channel))
         here.engine.deliverers[G].system = here.engine.pollers[G].system = there
         if systems is not None:
             await here.database.write(deliveries.release_in_flight)
             yield here
             return
         for one in samples().values():
-            await here.database.write(lambda tx, one=one: take_in(tx, here.context, one, "anna"))
+            await here.database.write(lambda tx, one=one: import_dictionary(tx, here.context, one, "anna"))
         organization = mappings()["organization"]
         clinic = {field.name: field.example for field in organization.rule.fields}
         clinic |= {"oid": "1.2.643.5.1.13.13.12.2.77.10425", "parent_oid": None}

@@ -13,10 +13,10 @@ from medmost.features.documents.cda.editions import Edition, edition_of, load_ed
 from medmost.features.documents.cda.render import Document, render
 from medmost.features.documents.cda.template_data import (
     DocumentNumber,
-    Holder,
+    PolicyHolder,
     document_data,
     document_titles,
-    head_of,
+    parent_oid,
 )
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.features.documents.dictionaries.readers import read_dictionaries
@@ -56,9 +56,9 @@ def make(
 ) -> tuple[Edition, Document]:
     edition = edition_of([editions[name] for name in among], kind, record)
     assert edition is not None
-    clinic = organization or example("organization", oid=head_of(record["organization_oid"]))
+    clinic = organization or example("organization", oid=parent_oid(record["organization_oid"]))
     data = document_data(
-        edition, record, Holder("42", policy or example("policy")), clinic, number, {}, CREATED
+        edition, record, PolicyHolder("42", policy or example("policy")), clinic, number, {}, CREATED
     )
     known = samples() if dictionaries is None else dictionaries
     return edition, render(edition, data, known, document_titles(KINDS, kind))

@@ -20,7 +20,7 @@ from typing import Any
 import structlog
 
 from medmost.domain.record import Side
-from medmost.features.documents.remd.client import read_advice
+from medmost.features.documents.remd.client import load_error_actions
 from medmost.store.records import links, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.patient_links import close_link
@@ -153,7 +153,7 @@ def _digits(number: str) -> str:
 async def play(seed: int, folder: Path, steps: int = 40) -> Day:
     """Plays one day."""
     rnd, clock, day, register = random.Random(seed), HandClock(), Day(), Register()
-    people, codes, calm = _People(rnd), sorted(read_advice()), False
+    people, codes, calm = _People(rnd), sorted(load_error_actions()), False
 
     def strikes(trouble: str) -> bool:
         struck = not calm and rnd.random() < SHARE

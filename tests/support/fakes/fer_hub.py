@@ -18,19 +18,19 @@ from typing import Any
 
 from lxml import etree
 
-from medmost.auth.throttle import Guesses
+from medmost.auth.throttle import AttemptThrottle
 from medmost.domain.record import Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.booking.book import Bookings
 from medmost.features.booking.channel import FerChannel
 from medmost.features.booking.codes import load_codes
 from medmost.features.booking.directory import Directory, load_posts
-from medmost.features.booking.endpoint import FerDoor
-from medmost.features.booking.local_visits import HeldRecords
-from medmost.features.booking.protocol import Dialect
-from medmost.systems.channels import Channelled
+from medmost.features.booking.endpoint import FerEndpoint
+from medmost.features.booking.local_visits import LocalRecords
+from medmost.features.booking.protocol import ResponseRenderer
+from medmost.systems.channels import ChannelRouter
 from medmost.systems.settings import FerSettings
-from medmost.systems.soap.envelope import HttpAnswer, IncomingCall, Templates, enveloped
+from medmost.systems.soap.envelope import IncomingCall, SoapResponse, Templates, build_envelope
 from support.memory.app import HandClock, Town, mappings, town
 from support.memory.systems import both_systems
 
@@ -76,7 +76,7 @@ class HubLine:
 class Said:
     """An answer taken apart."""
 
-    answer: HttpAnswer
+    answer: SoapResponse
     root: etree._Element = field(init=False)
 
     def __post_init__(self) -> None:
@@ -101,7 +101,7 @@ class Said:
 class HubCalls:
     """Calls medmost as the hub does, in sessions of its own."""
 
-    door: FerDoor
+    door: FerEndpoint
     bookings: Bookings
     line: HubLine
     sessions: dict[str, str] = field(default_factory=dict)
@@ -117,7 +117,9 @@ class HubCalls:
     ) -> Said:  # fmt: skip
         question = f"<Session_ID>{session}</Session_ID>{fields}"
         body = f'<{method}Request xmlns="{namespace}">{question}</{method}Request>'
-        call = IncomingCall({"content-type": "text/xml"}, enveloped(body), address, gone or asyncio.Event())
+        call = IncomingCall(
+            {"content-type": "text/xml"}, build_envelope(body), address, gone or asyncio.Event()
+        )
         return Said(await self.door(call))
 
     async def knows(self, number: str, *, session: str = "s-1", **other: str) -> Said:
@@ -150,8 +152,8 @@ def answering(
     """The door of this medmost."""
     directory = Directory(here.context, load_posts())
     bookings = Bookings(here.context, here.database, directory, here.engine.deliverers[E], here.engine.bell)
-    dialect, guesses = Dialect(Templates(), load_codes()), Guesses(here.context.clock.now)
-    door = FerDoor(
+    dialect, guesses = ResponseRenderer(Templates(), load_codes()), AttemptThrottle(here.context.clock.now)
+    door = FerEndpoint(
         here.context,
         here.database,
         settings or FerSettings(answer_within=within),
@@ -184,9 +186,9 @@ async def booking_town(
     line, channels = HubLine(), dict[str, FerChannel]()
     memory = systems or both_systems()
     rules = more | ({} if clock is None else {"clock": clock})
-    ends = {G: Channelled(getattr(memory[G], "exchange", memory[G]), channels), E: memory[E]}
+    ends = {G: ChannelRouter(getattr(memory[G], "exchange", memory[G]), channels), E: memory[E]}
     async with town(folder, systems=ends, channels=CHANNELS, books=True, **rules) as here:
-        held = HeldRecords(here.database, here.context.cipher)
+        held = LocalRecords(here.database, here.context.cipher)
         channel = FerChannel(held, line, _shown_visit, here.context.clock.now)  # type: ignore[arg-type]  # tests are untyped
         channels.update(dict.fromkeys(CHANNELS, channel))
         if systems is None:

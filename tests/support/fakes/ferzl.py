@@ -7,7 +7,7 @@ from typing import Any
 from lxml import etree
 
 from medmost.domain.insurance import RegisteredPerson, RegisteredPolicy
-from medmost.features.insurance.client import Later
+from medmost.features.insurance.client import DeferredResponse
 from support.paths import SHARED
 
 FOLDER = SHARED / "schemas" / "ferzl" / "xsd"
@@ -59,15 +59,15 @@ class Register:
         self.kept: dict[str, Any] = {}
         self.fetched: list[str] = []
 
-    async def ask(self, number: str, request: str) -> RegisteredPerson | Later:
+    async def ask(self, number: str, request: str) -> RegisteredPerson | DeferredResponse:
         self.asked.append((number, request))
         return self._given(self.knows.get(number, RegisteredPerson()))
 
-    async def fetch(self, token: str, request: str) -> RegisteredPerson | Later:
+    async def fetch(self, token: str, request: str) -> RegisteredPerson | DeferredResponse:
         self.fetched.append(token)
         return self._given(self.kept[token])
 
-    def _given(self, answer: Any) -> RegisteredPerson | Later:
+    def _given(self, answer: Any) -> RegisteredPerson | DeferredResponse:
         if isinstance(answer, list):
             answer = answer.pop(0) if len(answer) > 1 else answer[0]
         if isinstance(answer, Exception):

@@ -12,9 +12,9 @@ from lxml import etree
 
 from medmost.domain.record import Side
 from medmost.features.documents.cda.parse import whose
-from medmost.features.documents.remd.callbacks import RegistryCalls
-from medmost.features.documents.remd.client import Remd, read_advice
-from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
+from medmost.features.documents.remd.callbacks import RemdEndpoint
+from medmost.features.documents.remd.client import RemdClient, load_error_actions
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import RemdSettings
 from medmost.systems.signing.signer import make_signer
 from medmost.systems.soap.client import SoapClient
@@ -22,7 +22,7 @@ from medmost.systems.soap.envelope import (
     IncomingCall,
     Message,
     Templates,
-    enveloped,
+    build_envelope,
     fault,
     read_message,
     text_of,
@@ -54,22 +54,26 @@ class Register:
         self.refusal: Callable[[], str] = lambda: ""
         # results that nobody has heard yet: localUid, MessageID, code, words
         self.untold: list[tuple[str, str, str, str]] = []
-        self.door: RegistryCalls | None = None
+        self.door: RemdEndpoint | None = None
 
-    def at(self, folder: Path) -> Remd:
+    def at(self, folder: Path) -> RemdClient:
         """The register as the settings of a clinic name it."""
         settings = RemdSettings(
             url=ADDRESS, client_entity_id="5d1a6f0e", reply_to="https://clinic.example.org/remd"
         )
         signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
-        return Remd(
-            settings, SoapClient(Side.GOSUSLUGI, ADDRESS, self, 5.0), signer, Templates(), read_advice()
+        return RemdClient(
+            settings,
+            SoapClient(Side.GOSUSLUGI, ADDRESS, self, 5.0),
+            signer,
+            Templates(),
+            load_error_actions(),
         )
 
     def calls(self, here: Town, trusted: Sequence[bytes] = ()) -> None:
         """It knows the door of this town. `trusted`: certificates of which one has to sign its calls."""
-        self.door = RegistryCalls(
-            here.context, here.database, Templates(), read_advice(), lambda: None, trusted=trusted
+        self.door = RemdEndpoint(
+            here.context, here.database, Templates(), load_error_actions(), lambda: None, trusted=trusted
         )
 
     async def close(self) -> None:
@@ -78,7 +82,7 @@ class Register:
     # ------------------------------------------------------------ registerDocument
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         if self.unreachable or self.chance("unreachable"):
-            raise NoAnswer("nobody there", arrived=False)
+            raise NoResponse("nobody there", arrived=False)
         message = read_message(request.body or b"")
         assert message.version == "1.2"
         if message.name == "searchRegistryItemRequest":
@@ -96,9 +100,9 @@ class Register:
         if self.hasty or self.chance("result before the answer"):
             await self.work()
         if self.loses_answers or self.chance("answer lost"):
-            raise NoAnswer("the line is cut", arrived=True)
+            raise NoResponse("the line is cut", arrived=True)
         body = f'<e:registerDocumentResponse xmlns:e="{SERVICE}">{answer}</e:registerDocumentResponse>'
-        return HttpResponse(200, {}, enveloped(body, "1.2"))
+        return HttpResponse(200, {}, build_envelope(body, "1.2"))
 
     def _search(self, message: Message) -> HttpResponse:
         """Says what it has, as the real one does: by name and time, without the number."""
@@ -171,7 +175,7 @@ class Register:
 
     async def _call(self, body: str) -> bytes:
         assert self.door is not None
-        answer = await self.door(IncomingCall({}, enveloped(body, "1.1"), "127.0.0.1", asyncio.Event()))
+        answer = await self.door(IncomingCall({}, build_envelope(body, "1.1"), "127.0.0.1", asyncio.Event()))
         assert answer.status == 200
         return answer.body
 
@@ -185,7 +189,7 @@ class Register:
 
 def _found(body: str) -> HttpResponse:
     name = "searchRegistryItemResponse"
-    return HttpResponse(200, {}, enveloped(f'<e:{name} xmlns:e="{SERVICE}">{body}</e:{name}>', "1.2"))
+    return HttpResponse(200, {}, build_envelope(f'<e:{name} xmlns:e="{SERVICE}">{body}</e:{name}>', "1.2"))
 
 
 def _errors(prefix: str, code: str, words: str) -> str:

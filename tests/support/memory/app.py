@@ -19,11 +19,11 @@ from typing import Any
 
 from medmost.config.system_files import with_channels
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.patient_key_file import PeopleFile
+from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.record import BOTH, Side
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store import erasure, key_ring, settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import Clock
@@ -174,7 +174,7 @@ async def town(
     read = load_mappings(overlay) if overlay is not None else dict(mappings())
     read = with_channels(read, channels or {})
     context = Context(read, Cipher(master), **house_rules)
-    context.cipher.people = PeopleFile.read(folder / "medmost.people") if people else None
+    context.cipher.people = PatientKeyFile.read(folder / "medmost.people") if people else None
     path = folder / "state.db"
     if database is None:
         if not path.exists():
@@ -184,14 +184,14 @@ async def town(
     def open_kinds(tx: Any) -> None:
         fresh = settings.check_key(tx, context.cipher)
         if people:
-            erasure.recognise_people(tx, context.cipher, folder / "medmost.people", make=True, fresh=fresh)
+            erasure.verify_patient_keys(tx, context.cipher, folder / "medmost.people", make=True, fresh=fresh)
         for kind in context.mappings:
             stages.set_stage(tx, kind, stage)
 
     await database.write(open_kinds)
-    database.keys = key_ring.FollowedKeys(context.cipher)
+    database.keys = key_ring.CipherKeys(context.cipher)
     systems = systems or {side: MemorySystem(side, _now) for side in BOTH}
-    engine = Engine(context, database, dict(systems), Doorbell(), pace or PollInterval(), in_flight=in_flight)
+    engine = Engine(context, database, dict(systems), Wakeup(), pace or PollInterval(), in_flight=in_flight)
     try:
         yield Town(context, database, systems, engine)
     finally:

@@ -11,7 +11,7 @@ from medmost.config.settings import Gate
 from medmost.domain.record import Side
 from medmost.features.double_entry import review
 from medmost.features.stages import gate, transitions
-from medmost.features.stages.monitor import Trials
+from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.stages.schemas import Gate as ShownGate
 from medmost.store.clock import Clock
 from medmost.store.controls import comparisons
@@ -39,7 +39,7 @@ class Clerks:
 
     def __init__(self, here: Town, settings: Gate) -> None:
         self.here, self.settings = here, settings
-        self.trials = Trials(here.engine, settings)
+        self.trials = TrialMonitor(here.engine, settings)
 
     def doc(self, side: Side, kind: str, **fields: Any) -> dict[str, Any]:
         """By the shipped mapping, whatever the house's own says: people know their system."""
@@ -73,13 +73,13 @@ class Clerks:
         await self.trials.look()
 
     async def found(self, *verdicts: str) -> list[Comparison]:
-        wanted = verdicts or review.OPEN
+        wanted = verdicts or review.OPEN_VERDICTS
         kinds = list(self.here.context.mappings)
         return await self.here.database.read(lambda tx: comparisons.page(tx, wanted, kinds, limit=1000))
 
     async def judge(self, one: Comparison, verdict: str) -> None:
         await self.here.database.write(
-            lambda tx: review.judge(tx, self.here.context, one.id, verdict, "clerk")
+            lambda tx: review.record_verdict(tx, self.here.context, one.id, verdict, "clerk")
         )
 
     async def stage(self, kind: str, stage: str, actor: str = "anna") -> dict[str, Any]:
@@ -94,7 +94,9 @@ class Clerks:
     async def audited(self, kind: str, *differing: dict[str, str | None]) -> None:
         """An audit has found these differences, and no others."""
         told = {kind: list(differing)}
-        await self.here.database.write(lambda tx: gate.note_audit(tx, self.here.context, [kind], told))
+        await self.here.database.write(
+            lambda tx: gate.record_audit_result(tx, self.here.context, [kind], told)
+        )
 
 
 @asynccontextmanager

@@ -7,7 +7,13 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.auth.throttle import PATIENCE, TRIES, TURN, WITHIN, Guesses
+from medmost.auth.throttle import (
+    MAX_FAILURES_PER_ADDRESS,
+    PATIENCE,
+    QUEUE_INTERVAL_SECONDS,
+    WINDOW_SECONDS,
+    AttemptThrottle,
+)
 from medmost.domain.errors import Fatal
 
 
@@ -21,7 +27,7 @@ class FakeClock:
         self.sleeps.append(seconds)
 
 
-def fail_from_many_addresses(guesses: Guesses) -> None:
+def fail_from_many_addresses(guesses: AttemptThrottle) -> None:
     """Record a wrong password from each of 20 addresses."""
     for number in range(20):
         guesses.wrong("anna", f"10.0.0.{number}")
@@ -29,12 +35,12 @@ def fail_from_many_addresses(guesses: Guesses) -> None:
 
 async def test_unknown_addresses_are_throttled_during_distributed_guessing() -> None:
     clock = FakeClock()
-    guesses = Guesses(lambda: clock.now, clock.sleep)
+    guesses = AttemptThrottle(lambda: clock.now, clock.sleep)
     guesses.right("anna", "office")
     fail_from_many_addresses(guesses)
     for number in range(3):
         await guesses.admit("anna", f"192.0.2.{number}")
-    assert clock.sleeps == [0, TURN, 2 * TURN]
+    assert clock.sleeps == [0, QUEUE_INTERVAL_SECONDS, 2 * QUEUE_INTERVAL_SECONDS]
     await guesses.admit("anna", "office")
     await guesses.admit("boris", "192.0.2.1")
     assert len(clock.sleeps) == 3
@@ -42,21 +48,21 @@ async def test_unknown_addresses_are_throttled_during_distributed_guessing() -> 
 
 async def test_long_queue_is_rejected_until_the_window_expires() -> None:
     clock = FakeClock()
-    guesses = Guesses(lambda: clock.now, clock.sleep)
+    guesses = AttemptThrottle(lambda: clock.now, clock.sleep)
     fail_from_many_addresses(guesses)
-    for _ in range(int(PATIENCE / TURN) + 1):
+    for _ in range(int(PATIENCE / QUEUE_INTERVAL_SECONDS) + 1):
         await guesses.admit("anna", "new")
     with pytest.raises(Fatal, match="MM-USER-LOCKED"):
         await guesses.admit("anna", "new")
-    clock.now += WITHIN
+    clock.now += WINDOW_SECONDS
     await guesses.admit("anna", "new")
-    assert len(clock.sleeps) == int(PATIENCE / TURN) + 1
+    assert len(clock.sleeps) == int(PATIENCE / QUEUE_INTERVAL_SECONDS) + 1
 
 
 async def test_lockout_applies_to_one_address() -> None:
     clock = FakeClock()
-    guesses = Guesses(lambda: clock.now, clock.sleep)
-    for _ in range(TRIES):
+    guesses = AttemptThrottle(lambda: clock.now, clock.sleep)
+    for _ in range(MAX_FAILURES_PER_ADDRESS):
         guesses.wrong("anna", "there")
     with pytest.raises(Fatal, match="MM-USER-LOCKED"):
         await guesses.admit("anna", "there")

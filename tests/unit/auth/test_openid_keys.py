@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from joserfc.jwk import RSAKey
 
-from medmost.auth.oidc import readable_keys
+from medmost.auth.oidc import parse_signing_keys
 from medmost.domain.errors import Transient
 
 VALID_KEY = RSAKey.generate_key(2048, {"kid": "good", "use": "sig"}).as_dict(private=False)
@@ -28,11 +28,11 @@ VALID_KEY = RSAKey.generate_key(2048, {"kid": "good", "use": "sig"}).as_dict(pri
     ids=["curve", "point", "type", "no numbers", "use", "empty", "none", "text"],
 )
 def test_invalid_key_is_skipped(strange: Any) -> None:
-    assert [key.kid for key in readable_keys([strange, VALID_KEY])] == ["good"]
-    assert [key.kid for key in readable_keys([VALID_KEY, strange])] == ["good"]
+    assert [key.kid for key in parse_signing_keys([strange, VALID_KEY])] == ["good"]
+    assert [key.kid for key in parse_signing_keys([VALID_KEY, strange])] == ["good"]
 
 
 @pytest.mark.parametrize("keys", [None, [], [{"kty": "AKP"}], "text"])
 def test_provider_without_valid_keys_is_a_transient_error(keys: Any) -> None:
     with pytest.raises(Transient, match="MM-OPENID-DOWN"):
-        readable_keys(keys)
+        parse_signing_keys(keys)

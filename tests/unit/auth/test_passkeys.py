@@ -15,7 +15,7 @@ from fido2.cose import ES256
 from fido2.utils import sha256, websafe_encode
 from fido2.webauthn import AttestationObject, AttestedCredentialData, AuthenticatorData, CollectedClientData
 
-from medmost.auth.passkeys import VALID, Passkeys
+from medmost.auth.passkeys import CHALLENGE_TTL_SECONDS, Passkeys
 from medmost.crypto.cipher import Cipher
 
 CONSOLE = "https://medmost.example.org"
@@ -65,26 +65,26 @@ def passkeys() -> Passkeys:
 
 def test_response_is_valid_only_once(passkeys: Passkeys) -> None:
     key = SoftwareKey()
-    passkey = passkeys.new(key.register(passkeys.ask_for_new("vera", [])), "on the ring")
+    passkey = passkeys.new(key.register(passkeys.registration_options("vera", [])), "on the ring")
     assert passkey is not None
     Clock.now += 1
-    response = key.sign(passkeys.ask_to_sign())
+    response = key.sign(passkeys.authentication_options())
     updated = passkeys.after([passkey], response)
     assert updated is not None
     assert passkeys.after(updated, response) is None
     Clock.now += 1
-    assert passkeys.after(updated, key.sign(passkeys.ask_to_sign())) is not None
+    assert passkeys.after(updated, key.sign(passkeys.authentication_options())) is not None
 
 
 def test_invalid_foreign_or_expired_response_is_rejected(passkeys: Passkeys) -> None:
     key, other = SoftwareKey(), SoftwareKey(b"other")
-    options = passkeys.ask_for_new("vera", [])
+    options = passkeys.registration_options("vera", [])
     assert passkeys.new(key.register(options, "https://medmost.example.net"), "") is None
     passkey = passkeys.new(key.register(options), "")
     assert passkey is not None
     Clock.now += 1
-    challenge = passkeys.ask_to_sign()
-    foreign = Passkeys(Cipher(bytes(range(32))), lambda: Clock.now, CONSOLE).ask_to_sign()
+    challenge = passkeys.authentication_options()
+    foreign = Passkeys(Cipher(bytes(range(32))), lambda: Clock.now, CONSOLE).authentication_options()
     valid = json.loads(key.sign(challenge))
     malformed = [{name: value} for name in ("rawId", "response") for value in (None, 1, "", [], {})]
     for response in (
@@ -102,7 +102,7 @@ def test_invalid_foreign_or_expired_response_is_rejected(passkeys: Passkeys) -> 
     ):
         assert passkeys.after([passkey], response) is None, response
     expired = key.sign(challenge)
-    Clock.now += VALID + 1
+    Clock.now += CHALLENGE_TTL_SECONDS + 1
     assert passkeys.after([passkey], expired) is None
 
 

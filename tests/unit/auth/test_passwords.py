@@ -38,10 +38,10 @@ async def test_any_characters_are_allowed(good: str) -> None:
 
 
 async def test_password_is_compared_exactly() -> None:
-    stored_hash = await passwords.hashed("Котики на окне ")
+    stored_hash = await passwords.hash_password("Котики на окне ")
     assert stored_hash.startswith("$argon2id$v=19$m=19456,t=2,p=1$"), "the parameters that OWASP recommends"
     assert await passwords.verify_password("Котики на окне ", stored_hash)
     for other in ("Котики на окне", "котики на окне ", "Котики на окне  "):
         assert not await passwords.verify_password(other, stored_hash)
     longest = "к" * passwords.MOST
-    assert not await passwords.verify_password(f"{longest}к", await passwords.hashed(longest))
+    assert not await passwords.verify_password(f"{longest}к", await passwords.hash_password(longest))

@@ -12,7 +12,7 @@ from medmost.features.mappings import diff_cli
 from medmost.features.notifications import cli as notices
 from medmost.features.status import cli as show
 from medmost.features.status.cli import print_status_plain, print_synced_plain
-from medmost.terminal.output import complain
+from medmost.terminal.output import print_error
 
 TEXTS = [
     "[/2025]",
@@ -33,7 +33,7 @@ def test_error_is_printed_verbatim(
 ) -> None:
     monkeypatch.setenv("MEDMOST_LANG", lang)
     error = Fatal("MM-CFG-VALUE", f"значение {text} не подходит", f"the value {text} does not fit")
-    complain(error)
+    print_error(error)
     assert capsys.readouterr().err == f"{error.text(lang)}\n"
 
 
@@ -59,9 +59,9 @@ def test_results_are_printed_verbatim(text: str, capsys: pytest.CaptureFixture[s
             }
         ),
         lambda: print_links_plain([{"id": 1, "state": "active", "oid": text, "policy_number": "1"}]),
-        lambda: notices.show_trial([{"name": text, "channel": "mailto", "taken": False}]),
+        lambda: notices.print_test_results([{"name": text, "channel": "mailto", "taken": False}]),
         lambda: diff_cli.show_drift({"findings": [], "codes": [], "patches": {"policy": text}}),
-        lambda: brakes.show([brake]),
+        lambda: brakes.print_brakes([brake]),
     ]
     for printer in printers:
         printer()

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import typer
 
-from medmost.features.pairs.cli import waiting_pairs
+from medmost.features.pairs.cli import print_review_list
 from medmost.features.status import cli as show
 from medmost.features.status.cli import print_status_plain
 from medmost.terminal import output, results
@@ -29,7 +29,7 @@ PAIR = {
 
 
 def test_waiting_records_are_printed_with_titles(capsys: pytest.CaptureFixture[str]) -> None:
-    waiting_pairs([PAIR])
+    print_review_list([PAIR])
     printed = capsys.readouterr().out
     assert "Полис" in printed
     assert "Дата рождения" in printed
@@ -37,7 +37,7 @@ def test_waiting_records_are_printed_with_titles(capsys: pytest.CaptureFixture[s
 
 
 def test_action_result_is_printed_as_a_message(capsys: pytest.CaptureFixture[str]) -> None:
-    results.done({"paused": ["visit", "result"]})
+    results.print_confirmation({"paused": ["visit", "result"]})
     assert capsys.readouterr().out == "Приостановлено: Записи на приём, Результаты исследований\n"
 
 
@@ -49,7 +49,7 @@ def test_piped_output_is_json(
 ) -> None:
     monkeypatch.setattr(sys.stdout, "isatty", lambda: terminal)
     with pytest.raises(typer.Exit):
-        finish((0, {"paused": ["visit"]}), json, at_terminal=results.done)
+        finish((0, {"paused": ["visit"]}), json, at_terminal=results.print_confirmation)
     assert capsys.readouterr().out.startswith(begins)
 
 

@@ -8,7 +8,7 @@ import sys
 import pytest
 import typer
 
-from medmost.cli.lazy_commands import only_called
+from medmost.cli.lazy_commands import prune_commands
 from medmost.cli.main import app
 
 HEAVY = (
@@ -37,7 +37,7 @@ FULL_PROGRAM = typer.main.get_command(app)
 
 @pytest.mark.parametrize("called", [[], *([name] for name in FULL_PROGRAM.commands)])
 def test_invoked_command_is_fully_loaded_and_others_are_listed(called: list[str]) -> None:
-    program = typer.main.get_command(only_called(app, [*called, "--json"]))
+    program = typer.main.get_command(prune_commands(app, [*called, "--json"]))
     assert [(name, command.help) for name, command in program.commands.items()] == [
         (name, command.help) for name, command in FULL_PROGRAM.commands.items()
     ]

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from standardwebhooks.webhooks import EmptyWebhookSecretError, Webhook
 
 from medmost.config import Config, describe, load_config, secrets, write_defaults
-from medmost.config.environment import misspelt
+from medmost.config.environment import misspelled_variables
 from medmost.config.validation import unusual_webhook_secrets
 from medmost.domain.errors import Fatal
 from medmost.systems.adapter.definition.load import SHIPPED
@@ -456,7 +456,7 @@ def test_misspelled_variables_are_reported(folder: Path) -> None:
     }
     replace_in_config(folder, '"env:HOOK"', '"env:MEDMOST_QUEUE_URL"')  # a user-defined variable name
     environ = {**misspelled, **valid, "MEDMOST_QUEUE_URL": ENVIRON["HOOK"]}
-    assert misspelt(load_config(folder, environ), environ) == misspelled
+    assert misspelled_variables(load_config(folder, environ), environ) == misspelled
 
 
 def test_proxy_and_ca_can_be_configured(folder: Path) -> None:

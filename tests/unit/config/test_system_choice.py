@@ -9,10 +9,10 @@ from typing import cast
 import pytest
 
 from medmost.config import Config, write_defaults
-from medmost.config.system_files import check_together, kind_folders, systems_in
+from medmost.config.system_files import kind_folders, systems_in, validate_definitions
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.checks.service import not_promised
+from medmost.features.checks.service import unsupported_guarantees
 from medmost.mapping import load_mappings
 from medmost.sync.engine.live_settings import RELEASED, record_layout_fingerprint, system_fingerprints
 from medmost.systems.adapter.definition.load import SHIPPED, shipped
@@ -99,7 +99,7 @@ def test_check_reports_missing_guarantees(tmp_path: Path) -> None:
     def findings(emias: str) -> list[str]:
         systems = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=emias))
         config = cast(Config, SimpleNamespace(folder=tmp_path, systems=systems))
-        return [finding.en for finding in not_promised(config)]
+        return [finding.en for finding in unsupported_guarantees(config)]
 
     assert findings("") == []
     assert any("FHIR server: The system checks no condition" in finding for finding in findings("fhir-r4"))
@@ -119,7 +119,7 @@ def test_kind_that_does_not_match_the_system_file_is_rejected(
     (folder / "systems" / "fhir-r4.yaml").write_text(text.replace(right, wrong), encoding="utf-8")
     systems = systems_in(folder)
     with pytest.raises(Fatal, match=f'MM-SYSTEM-RULE.*"{told}"'):
-        check_together(systems, load_mappings(kind_folders(folder, systems)))
+        validate_definitions(systems, load_mappings(kind_folders(folder, systems)))
 
 
 CALENDAR = """\
@@ -153,10 +153,10 @@ def test_get_search_must_not_contain_personal_data(tmp_path: Path, ids: str, sea
     systems = systems_in(folder)
     mappings = load_mappings(kind_folders(folder, systems))
     if not told:
-        check_together(systems, mappings)
+        validate_definitions(systems, mappings)
         return
     with pytest.raises(Fatal, match=told):
-        check_together(systems, mappings)
+        validate_definitions(systems, mappings)
 
 
 def test_new_directory_may_already_contain_a_system_file(tmp_path: Path) -> None:
@@ -176,4 +176,4 @@ def test_new_directory_may_already_contain_a_system_file(tmp_path: Path) -> None
 def test_built_in_systems_are_consistent_with_their_kinds(tmp_path: Path) -> None:
     for name in ("emias", "fhir-r4"):
         systems = systems_in(folder_with(tmp_path, name))
-        check_together(systems, load_mappings(kind_folders(tmp_path, systems)))
+        validate_definitions(systems, load_mappings(kind_folders(tmp_path, systems)))

@@ -69,7 +69,7 @@ def test_crosswalk_workbook_reports_date_cells_and_skipped_sheets(tmp_path: Path
 def test_dictionary_restores_integers_and_reads_every_column(tmp_path: Path) -> None:
     text = "ID;NAME;ACTUAL;DOSE;Date End\n1;Один;1.0;1.0;\n2;Два;0.0;0.5;\n3;Три;1.0;;01.01.2020\n"
     (dictionary,) = read_dictionaries([write(tmp_path / f"{DICTIONARY}.csv", text)])
-    assert [dictionary.is_over(row) for row in dictionary.rows] == [False, True, True]
+    assert [dictionary.is_expired(row) for row in dictionary.rows] == [False, True, True]
     assert dictionary.value("1", "DOSE") == "1.0"
 
 

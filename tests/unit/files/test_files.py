@@ -16,7 +16,7 @@ import pytest
 from medmost.config import load_config
 from medmost.config.defaults import write_defaults
 from medmost.domain.errors import Fatal
-from medmost.files.access import hand_over, make_folder, reason, spoilt_by, unusable
+from medmost.files.access import inherit_owner, invalid_character_hint, make_directory, reason, to_file_error
 from medmost.store.backends.sqlite_lock import StateLock
 
 NOBODY = 65534
@@ -48,7 +48,7 @@ def trouble(path: Path) -> Fatal:
     try:
         path.write_text("x")
     except OSError as error:
-        told = unusable(error)
+        told = to_file_error(error)
         assert told is not None
         return told
     raise AssertionError("it was written")
@@ -83,7 +83,7 @@ def test_file_in_place_of_a_folder_is_named(tmp_path: Path) -> None:
 
 
 def test_trouble_without_a_file_stays_itself() -> None:
-    assert unusable(ConnectionRefusedError(111, "refused")) is None
+    assert to_file_error(ConnectionRefusedError(111, "refused")) is None
 
 
 def test_closed_file_is_told_with_what_helps(place: Path, ordinary_user: None) -> None:
@@ -109,12 +109,12 @@ def test_owner_and_chown_are_named(place: Path, request: pytest.FixtureRequest) 
 def test_what_root_makes_belongs_to_the_service(place: Path) -> None:
     os.chown(place, NOBODY, NOBODY)
     write_defaults(place)
-    make_folder(place / "backups" / "old", 0o700)
+    make_directory(place / "backups" / "old", 0o700)
     lock = StateLock(place / "state.db")
     lock.take()
     lock.release()
     (place / "other").touch()
-    hand_over(place / "other")
+    inherit_owner(place / "other")
     assert {path.stat().st_uid for path in place.rglob("*")} == {NOBODY}
 
 
@@ -128,8 +128,8 @@ def test_what_root_makes_belongs_to_the_service(place: Path) -> None:
     ],
 )
 def test_a_sign_that_cannot_be_seen_is_named(text: str, said: str) -> None:
-    assert said in spoilt_by(text, tabs=True)[1]
-    assert bool(spoilt_by(text, tabs=True)[1]) is bool(said)
+    assert said in invalid_character_hint(text, tabs=True)[1]
+    assert bool(invalid_character_hint(text, tabs=True)[1]) is bool(said)
 
 
 def test_a_configuration_copied_from_a_web_page_is_told_what_is_wrong(tmp_path: Path) -> None:

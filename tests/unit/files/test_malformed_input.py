@@ -32,8 +32,8 @@ from standardwebhooks import Webhook
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import BOTH, Side
 from medmost.features.documents.dictionaries.readers import read_dictionaries
-from medmost.features.documents.remd.callbacks import RegistryCalls
-from medmost.features.documents.remd.client import read_advice
+from medmost.features.documents.remd.callbacks import RemdEndpoint
+from medmost.features.documents.remd.client import load_error_actions
 from medmost.features.links.consent_file import read_consents
 from medmost.features.links.row_validation import read_row
 from medmost.mapping import load_mappings
@@ -42,10 +42,10 @@ from medmost.store.schema import upgrade
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import RecordForm
-from medmost.systems.gosuslugi.token_check import Subject, TokenCheck
-from medmost.systems.http.client import Answer
+from medmost.systems.gosuslugi.token_check import Subject, TokenValidator
+from medmost.systems.http.client import SystemResponse
 from medmost.systems.signing.certificates import read_certificate, read_key
-from medmost.systems.soap.envelope import IncomingCall, Templates, enveloped, read_message
+from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope, read_message
 from medmost_stand.official import answers
 from support.fakes.fer_hub import ANNA, CLINIC, V2, booking_town
 from support.memory.app import town
@@ -139,14 +139,14 @@ async def test_calls_of_hub_and_register(tmp_path: Path) -> None:
         f"<Patient_Data><OMS_Number>{ANNA}</OMS_Number><Birth_Date>1985-03-15</Birth_Date></Patient_Data>"
     )
     asked = f"<Session_ID>s-1</Session_ID>{patient}<Slot_Id>s</Slot_Id><MO_OID>{CLINIC}</MO_OID>"
-    calls = [enveloped(f'<{name}Request xmlns="{V2}">{asked}</{name}Request>') for name in methods]
+    calls = [build_envelope(f'<{name}Request xmlns="{V2}">{asked}</{name}Request>') for name in methods]
     result = "<localUid>u-1</localUid><emdrId>77.1</emdrId><status>success</status>"
     calls += [
-        enveloped(f'<{name}Request xmlns="urn:remd">{result}</{name}Request>', "1.2")
+        build_envelope(f'<{name}Request xmlns="urn:remd">{result}</{name}Request>', "1.2")
         for name in ("getDocumentFile", "registerDocumentResult")
     ]
     async with booking_town(tmp_path) as (here, hub):
-        register = RegistryCalls(here.context, here.database, Templates(), read_advice(), lambda: None)
+        register = RemdEndpoint(here.context, here.database, Templates(), load_error_actions(), lambda: None)
         for number, given in enumerate(inputs(*calls)):
             door = hub.door if number % len(calls) < len(methods) else register
             call = IncomingCall({"content-type": "text/xml"}, given, "127.0.0.1", asyncio.Event())
@@ -193,7 +193,7 @@ async def test_pages() -> None:
         async def read(
             kind: str = kind, side: Side = side, given: bytes = given
         ) -> tuple[dict[str, Any], dict[str, Any]] | None:
-            row = Answer(side, 200, headers, given).object()
+            row = SystemResponse(side, 200, headers, given).object()
             forms[side].observation_if_whole(kind, row)
             reading = MAPPINGS[kind].read(side, row)
             if reading.problems:
@@ -249,7 +249,7 @@ async def test_tokens() -> None:
     async def fetch() -> bytes:
         return archive.getvalue()
 
-    check = TokenCheck(fetch, Clock(), "CLIENT", "http://esia")
+    check = TokenValidator(fetch, Clock(), "CLIENT", "http://esia")
     until = {"iss": "http://esia", "exp": int(datetime.now(UTC).timestamp()) + 86_400}
     person = {"urn:esia:sbj:oid": 1000300010, "urn:esia:sbj:typ": "P", "urn:esia:sbj:is_tru": True}
 
@@ -277,7 +277,7 @@ async def test_archives_of_certificates() -> None:
         async def fetch(given: bytes = given) -> bytes:
             return given
 
-        check = TokenCheck(fetch, Clock(), "CLIENT", "http://esia")
+        check = TokenValidator(fetch, Clock(), "CLIENT", "http://esia")
         token = encoded({"alg": "RS256"}) + b"." + encoded({"iss": "http://esia"}) + b".AAAA"
         assert await refuses_or_reads(lambda c=check, t=token: c.subject(t.decode(), ""), given) is None  # type: ignore[misc]
 

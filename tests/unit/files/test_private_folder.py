@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.files.tempdir import NAME, PrivateFolder, delete_left_behind
+from medmost.files.tempdir import DIRECTORY_PREFIX, PrivateDirectory, delete_abandoned_directories
 
 WORKS = """
 import sys, time
@@ -29,13 +29,13 @@ def test_what_a_killed_process_left_is_deleted(tmp_path: Path, monkeypatch: pyte
         folder = Path(process.stdout.readline().decode().strip())
         (folder / "state.db").write_text("a copy")
         os.utime(folder, (0, 0))
-        new = tmp_path / f"{NAME}new"  # whoever made it is about to lock it
+        new = tmp_path / f"{DIRECTORY_PREFIX}new"  # whoever made it is about to lock it
         new.mkdir()
-        delete_left_behind()
+        delete_abandoned_directories()
         assert folder.exists(), "its process is at work"
         process.kill()
         process.wait()
-        with PrivateFolder() as own:
+        with PrivateDirectory() as own:
             assert Path(own).stat().st_mode & 0o777 == 0o700
             assert {one.name for one in tmp_path.iterdir()} == {new.name, Path(own).name}
     assert list(tmp_path.iterdir()) == [new]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from medmost.features.notifications.state import Event
-from medmost.features.notifications.texts import write_notice
-from medmost.features.status.presenters import view_of
+from medmost.features.notifications.texts import render_notification
+from medmost.features.status.presenters import build_overview
 from medmost.i18n.names import kind_name
 
 TITLES = {"prescription": ("Рецепт", "Prescription"), "policy": ("Полис", "Policy")}
@@ -21,7 +21,7 @@ def test_custom_kind_uses_its_title() -> None:
 def test_notification_uses_the_title_of_a_custom_kind() -> None:
     at = datetime(2026, 11, 1, 9, tzinfo=UTC)
     event = Event(kind="drift", system="emias", object_kind="prescription", code="MM-DRIFT-LOST", at=at)
-    notification = write_notice("drift", "drift", event, at=at, lang="ru", titles=TITLES)
+    notification = render_notification("drift", "drift", event, at=at, lang="ru", titles=TITLES)
     assert "Рецепт" in notification.title
     assert "prescription" not in notification.title + notification.body
 
@@ -29,6 +29,6 @@ def test_notification_uses_the_title_of_a_custom_kind() -> None:
 def test_console_uses_the_title_of_a_custom_kind() -> None:
     at = datetime(2026, 11, 1, 9, tzinfo=UTC)
     waiting = {"what": "conflict", "kind": "prescription", "system": "emias"}
-    view = view_of({"kinds": {"prescription": {}, "policy": {}}}, [waiting], [], at, "en", TITLES)  # type: ignore[list-item]  # a plain dict is enough here
+    view = build_overview({"kinds": {"prescription": {}, "policy": {}}}, [waiting], [], at, "en", TITLES)  # type: ignore[list-item]  # a plain dict is enough here
     assert [kind.title for kind in view.kinds] == ["Prescription", "Policies"]
     assert view.concerns[0].parts[0].name == "EMIAS · Prescription"

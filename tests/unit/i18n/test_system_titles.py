@@ -12,13 +12,19 @@ from medmost.features.checks.findings import FindingsBuilder
 from medmost.features.citizen.consent import document
 from medmost.features.mappings.diff_text import outcome_in_words
 from medmost.features.mappings.tables import markdown
-from medmost.features.runs.audit.report_text import WORDS
+from medmost.features.runs.audit.report_text import LABELS
 from medmost.features.runs.migration import report
 from medmost.i18n.names import system_name
-from medmost.i18n.system_titles import call_systems, titled
+from medmost.i18n.system_titles import apply_system_titles, set_system_titles
 from medmost.i18n.texts import CITIZEN, TEXTS
 from medmost.mapping import load_mappings
-from medmost.systems.error_mapping import Complaint, moved_on, page_error, refused, unreachable
+from medmost.systems.error_mapping import (
+    RemoteError,
+    invalid_response_error,
+    rejection_error,
+    stale_error,
+    unreachable_error,
+)
 
 E = Side.EMIAS
 
@@ -26,9 +32,9 @@ E = Side.EMIAS
 @pytest.fixture
 def fhir() -> Iterator[None]:
     """Configure another system instead of EMIAS."""
-    call_systems({E: ("Сервер FHIR", "FHIR server")})
+    set_system_titles({E: ("Сервер FHIR", "FHIR server")})
     yield
-    call_systems({})
+    set_system_titles({})
 
 
 def all_texts(value: Any) -> str:
@@ -43,10 +49,10 @@ def user_facing_text() -> str:
     mappings, findings = load_mappings(), FindingsBuilder(E)
     findings.say("REACH", "ok", "отвечает", "answers")
     errors = [
-        refused(E, Complaint("X", "")),
-        moved_on(E),
-        page_error(E, "no list"),
-        unreachable(E, "refused"),
+        rejection_error(E, RemoteError("X", "")),
+        stale_error(E),
+        invalid_response_error(E, "no list"),
+        unreachable_error(E, "refused"),
     ]
     texts = [error.text(lang) for error in errors for lang in ("ru", "en")]
     texts += [findings.findings[0].ru, findings.findings[0].en]
@@ -54,7 +60,7 @@ def user_facing_text() -> str:
     texts += [outcome_in_words("carry emias phone", mappings["policy"].kind, lang) for lang in ("ru", "en")]
     texts += [markdown(mappings, lang) for lang in ("ru", "en")]
     texts += [document(lang, "Клиника").text for lang in ("ru", "en")]
-    return all_texts([texts, WORDS, report.WORDS, TEXTS, CITIZEN])
+    return all_texts([texts, LABELS, report.LABELS, TEXTS, CITIZEN])
 
 
 @pytest.mark.usefixtures("fhir")
@@ -69,7 +75,7 @@ def test_another_system_is_never_called_emias() -> None:
 
 def test_built_in_titles_leave_texts_unchanged() -> None:
     texts = user_facing_text()
-    call_systems({E: SYSTEM_NAMES[E]})
+    set_system_titles({E: SYSTEM_NAMES[E]})
     assert user_facing_text() == texts
     assert "Единой медицинской" in document("ru", "Клиника").text
 
@@ -87,4 +93,4 @@ def test_built_in_titles_leave_texts_unchanged() -> None:
     ],
 )
 def test_title_replaces_the_built_in_name(text: str, shown: str) -> None:
-    assert titled(text) == shown
+    assert apply_system_titles(text) == shown

@@ -14,7 +14,7 @@ import pytest
 import medmost.systems
 from medmost.domain.record import Side
 from medmost.domain.values import path_writer, paths
-from medmost.files.yaml_source import Located
+from medmost.files.yaml_source import YamlSource
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping
 
@@ -96,7 +96,7 @@ def test_constants_are_added_and_removed_with_their_row() -> None:
 @pytest.mark.parametrize("kind", KINDS)
 def test_fhir_kind_round_trips(kind: str) -> None:
     mapping = MAPPINGS[kind]
-    doc = Located(FHIR / f"{kind}.yaml").plain["sample"]["emias"]  # without the base's sample
+    doc = YamlSource(FHIR / f"{kind}.yaml").plain["sample"]["emias"]  # without the base's sample
     reading = mapping.read(E, doc)
     assert reading.problems == ()
     assert mapping.write(E, reading.fields, doc) == doc

@@ -15,7 +15,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from medmost.domain.errors import Fatal
-from medmost.files.yaml_source import Located
+from medmost.files.yaml_source import YamlSource
 from medmost.mapping import load_mappings
 from medmost.mapping.load import OURS, load_mapping
 from medmost.mapping.overlay import layered
@@ -27,7 +27,7 @@ def written_whole(overlay: Path, kind: str) -> str:
     """Return the shipped file with the overlay merged in, as if a user had edited it directly."""
     text, yaml = StringIO(), YAML(typ="safe", pure=True)
     yaml.default_flow_style, yaml.allow_unicode = False, True
-    yaml.dump(layered(Located(overlay), Located(OURS / f"{kind}.yaml")).plain, text)
+    yaml.dump(layered(YamlSource(overlay), YamlSource(OURS / f"{kind}.yaml")).plain, text)
     return text.getvalue()
 
 

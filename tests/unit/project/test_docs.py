@@ -20,7 +20,7 @@ from markdown.extensions.toc import slugify_unicode
 
 from medmost.cli.main import app
 from medmost.config.settings import Config, Person
-from medmost.files.validation import bare
+from medmost.files.validation import unwrap_type
 from medmost.i18n.texts import TEXTS
 from medmost.web.menu import GROUPS
 from medmost_stand import faults
@@ -131,7 +131,7 @@ def settings(kind: Any, prefix: str) -> Iterator[tuple[str, Any]]:
     """Yield the dotted name and the default of every setting."""
     hidden = {"folder", "references", "state.path"}
     for field in msgspec.structs.fields(kind):
-        name, inner = f"{prefix}{field.encode_name}", bare(field.type)
+        name, inner = f"{prefix}{field.encode_name}", unwrap_type(field.type)
         if name in hidden:
             continue
         if get_origin(inner) is tuple and get_args(inner)[0] is Person:

@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from chaos.proxy import Proxy
-from medmost.queue.contract import SCHEMA, _Envelope
+from medmost.queue.contract import SCHEMA_VERSION, _Envelope
 from support.leak_check import KnownPeople, Stream
 from support.ports import free_port
 
@@ -72,11 +72,11 @@ async def test_leak_is_detected_in_broker_traffic() -> None:
     async with server, Proxy(at=port, to=server.sockets[0].getsockname()[1]) as proxy:
         proxy.hear = stream.hear
         _, writer = await asyncio.open_connection("127.0.0.1", port)
-        writer.write(msgspec.json.encode(_Envelope(SCHEMA, [17, 10**9])))
+        writer.write(msgspec.json.encode(_Envelope(SCHEMA_VERSION, [17, 10**9])))
         await writer.drain()
         await asyncio.sleep(0.05)
         assert stream.found == set()
-        message = msgspec.json.encode(_Envelope(SCHEMA, [int(ANNA["policy_number"])]))
+        message = msgspec.json.encode(_Envelope(SCHEMA_VERSION, [int(ANNA["policy_number"])]))
         for part in (message[:20], message[20:]):
             writer.write(part)
             await writer.drain()

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from aiokafka.errors import KafkaConnectionError
 
-from medmost.queue.errors import broker_lost
-from medmost.queue.kafka_topics import connection, explained
+from medmost.queue.errors import broker_unavailable
+from medmost.queue.kafka_topics import connection_settings, diagnose_error
 
 
 @pytest.mark.parametrize(
@@ -22,11 +22,14 @@ from medmost.queue.kafka_topics import connection, explained
 )
 def test_broker_without_a_port_uses_the_default(hosts: str, brokers: list[str]) -> None:
     for credentials in ("", "medmost:a%40b@"):
-        assert connection(f"kafka://{credentials}{hosts}", None, "PLAIN")["bootstrap_servers"] == brokers
+        assert (
+            connection_settings(f"kafka://{credentials}{hosts}", None, "PLAIN")["bootstrap_servers"]
+            == brokers
+        )
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1:1", "[::1]:1"])
 async def test_unreachable_broker_is_reported_as_unavailable(host: str) -> None:
-    options = connection(f"kafka://medmost:secret@{host}", None, "PLAIN")
-    error = await explained(options, KafkaConnectionError("no connection"))
-    assert error.code == broker_lost("Kafka", "").code
+    options = connection_settings(f"kafka://medmost:secret@{host}", None, "PLAIN")
+    error = await diagnose_error(options, KafkaConnectionError("no connection"))
+    assert error.code == broker_unavailable("Kafka", "").code

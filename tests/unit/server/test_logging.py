@@ -9,7 +9,7 @@ import pytest
 import structlog
 from structlog.testing import CapturedCall
 
-from medmost.logging import clean, configure, correlation, mask, second_net
+from medmost.logging import clean, configure, correlation, mask, redact_event
 
 PERSONAL = [
     ("СНИЛС 112-233-445 95 не принят", "112-233-445"),
@@ -61,7 +61,7 @@ def test_harmless_text_is_left_alone(text: str) -> None:
     "key", ["body", "birthDate", "Дата рождения", "Authorization", "client_secret", "fio"]
 )
 def test_hidden_key_hides_any_value(key: str) -> None:
-    assert second_net(None, "info", {key: "14.05.1961"}) == {key: "***"}
+    assert redact_event(None, "info", {key: "14.05.1961"}) == {key: "***"}
     assert clean({"row": {key: ["x"]}}) == {"row": {key: "***"}}
 
 

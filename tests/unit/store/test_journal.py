@@ -14,7 +14,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.data_keys import next_keys
+from medmost.crypto.data_keys import rotated_keys
 from medmost.store import retention
 from medmost.store.history import journal
 from medmost.store.history.journal_chain import START, chain
@@ -54,7 +54,7 @@ def test_journal_of_earlier_release_verifies_after_key_rotation(tmp_path: Path) 
         journal.checkpoint(before, CIPHER, 1003.0)
     upgrade.upgrade(path)
     with closing(sqlite3.connect(path)) as after:
-        rotated = CIPHER.with_keys(next_keys(CIPHER.keys, (), 3, 2000.0))
+        rotated = CIPHER.with_keys(rotated_keys(CIPHER.keys, (), 3, 2000.0))
         assert journal.verify(after, rotated) == []
         after.execute("DELETE FROM journal WHERE seq = 3")
         assert journal.verify(after, rotated)
@@ -162,30 +162,30 @@ def test_verification_fails_with_another_key(tx: sqlite3.Connection) -> None:
 
 
 def test_pair_history_is_returned_in_order(tx: sqlite3.Connection) -> None:
-    assert [json.loads(item)["number"] for item in journal.story(tx, 4)] == [4, 4]
-    assert journal.story(tx, 99) == []
+    assert [json.loads(item)["number"] for item in journal.pair_history(tx, 4)] == [4, 4]
+    assert journal.pair_history(tx, 99) == []
 
 
 # ---------------------------------------------------------------- retention
 def test_purged_journal_verifies_and_accepts_new_entries(tx: sqlite3.Connection) -> None:
-    assert retention.forget_journal(tx, CIPHER, 1004.0) == 8
-    assert retention.forget_checkpoints(tx, 1005.0, 1002.0) == 0
+    assert retention.purge_journal(tx, CIPHER, 1004.0) == 8
+    assert retention.purge_checkpoints(tx, 1005.0, 1002.0) == 0
     assert journal.verify(tx, CIPHER) == []
     journal.append(tx, "main", 1006.0, {"act": "test"}, [])
     assert journal.verify(tx, CIPHER) == []
     # The last entry of each chain is retained because the next entry links to it.
-    assert retention.forget_journal(tx, CIPHER, 9999.0) == 3
+    assert retention.purge_journal(tx, CIPHER, 9999.0) == 3
     journal.append(tx, "worker", 1007.0, {"act": "test"}, [])
     assert journal.verify(tx, CIPHER) == []
     assert journal.heads(tx).keys() == {"main", "worker"}
 
 
 def test_unauthorized_purge_is_detected(tx: sqlite3.Connection) -> None:
-    retention.forget_journal(tx, CIPHER, 1001.0)
+    retention.purge_journal(tx, CIPHER, 1001.0)
     tx.execute("DELETE FROM journal WHERE seq = 2")
     assert journal.verify(tx, CIPHER)
     other = Cipher(bytes(32))
-    journal.begin_at(tx, other, "main", 2, bytes(32))
+    journal.set_chain_start(tx, other, "main", 2, bytes(32))
     assert journal.verify(tx, CIPHER)
 
 
@@ -193,11 +193,11 @@ def test_old_checkpoints_are_thinned_to_one_per_hour(tx: sqlite3.Connection) -> 
     month = 30 * 86400.0
     for minute in range(180):
         journal.checkpoint(tx, CIPHER, month + 60.0 * minute)
-    retention.forget_checkpoints(tx, 2 * month, month - 1)
+    retention.purge_checkpoints(tx, 2 * month, month - 1)
     assert [at for (at,) in tx.execute("SELECT at FROM checkpoint ORDER BY at")] == [
         month,
         month + 3600,
         month + 7200,
     ]
-    retention.forget_checkpoints(tx, month + 7200, month - 1)
+    retention.purge_checkpoints(tx, month + 7200, month - 1)
     assert journal.verify(tx, CIPHER) == []

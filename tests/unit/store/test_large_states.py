@@ -15,7 +15,7 @@ import pytest
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Doc, Side
 from medmost.domain.states import DeliveryState
-from medmost.features.runs.audit.known_state import bound_refs
+from medmost.features.runs.audit.known_state import paired_refs
 from medmost.mapping import load_mappings
 from medmost.store.controls import brakes
 from medmost.store.records import broker_marks, deliveries, pairs
@@ -113,7 +113,7 @@ async def test_record_cost_is_independent_of_database_size(tmp_path: Path) -> No
         lambda tx: pairs.open_ids(tx, "policy", 0, 10),
         lambda tx: pairs.ids_at_side(tx, "policy", "emias", 0, 10),
         lambda tx: pairs.ids_of_policies(tx, 0, 10, linked=False),
-        lambda tx: bound_refs(tx, "policy", 0, 10)[0],
+        lambda tx: paired_refs(tx, "policy", 0, 10)[0],
     ],
 )
 async def test_page_cost_is_independent_of_list_length(tmp_path: Path, page: Any) -> None:

@@ -44,7 +44,7 @@ async def test_only_reported_rows_are_deleted(tmp_path: Path) -> None:
             return {item.name: (item.rows, item.over) for item in retention.review(tx, days, now)}
 
         before = await here.database.read(review)
-        assert set(before) == {item.name for item in retention.CLASSES}
+        assert set(before) == {item.name for item in retention.CATEGORIES}
         assert (before["webhook_ids"], before["ended_proposals"]) == ((5, 3), (10, 1))
         assert await here.database.read(review) == before  # a dry run deletes nothing
         await run_housekeeping(here.context, here.database, Always())

@@ -13,7 +13,7 @@ from medmost.features.runs.audit.compare import audit
 from medmost.store.controls import stages
 from medmost.store.records import deliveries
 from medmost.sync.engine.channel_changes import reset_channel, verify_channels
-from medmost.systems.channels import Channelled, NoChannel
+from medmost.systems.channels import ChannelRouter, NoChannel
 from medmost.systems.contract import Write
 from support.memory.app import HandClock, Town, mappings, town
 from support.memory.records import OWN
@@ -25,7 +25,7 @@ G, E = Side.GOSUSLUGI, Side.EMIAS
 
 def channelled(*kinds: str) -> dict[Side, Any]:
     systems = both_systems()
-    return {G: Channelled(systems[G], {kind: NoChannel() for kind in kinds}), E: systems[E]}
+    return {G: ChannelRouter(systems[G], {kind: NoChannel() for kind in kinds}), E: systems[E]}
 
 
 def policy(number: str = ANNA) -> dict[str, Any]:
@@ -134,7 +134,7 @@ async def test_purged_side_is_treated_as_never_ingested(tmp_path: Path) -> None:
         await recognise(env, policy="none")
         assert await env.states("policy") == {"behind": 1}
         assert len(env.gosuslugi.refs("policy")) == 1
-    again = {G: Channelled(systems[G], {"policy": NoChannel()}), E: systems[E]}
+    again = {G: ChannelRouter(systems[G], {"policy": NoChannel()}), E: systems[E]}
     async with town(tmp_path, systems=again, channels={"policy": "none"}) as env:
         await env.settles()
         assert await env.states("policy") == {"level": 1}

@@ -18,13 +18,18 @@ from lxml import etree
 
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Side
-from medmost.systems.gosuslugi.events import StatusEvents, load_event_codes, message_name, order_of
-from medmost.systems.gosuslugi.smev3 import Smev3, Smev3Answer, signed_form
+from medmost.systems.gosuslugi.events import (
+    StatusEvents,
+    event_message_id,
+    load_event_codes,
+    order_from_message_id,
+)
+from medmost.systems.gosuslugi.smev3 import Smev3, Smev3Response, signed_form
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import Smev3Settings
 from medmost.systems.signing.signer import make_signer
 from medmost.systems.soap.client import SoapClient
-from medmost.systems.soap.envelope import Templates, canonical, enveloped
+from medmost.systems.soap.envelope import Templates, build_envelope, canonical
 from support.paths import SHARED
 from support.signing_keys import ecdsa_files
 
@@ -54,11 +59,11 @@ class Line:
 
 def fault(name: str) -> bytes:
     detail = f'<f:{name} xmlns:f="{BASE}/faults/1.3"/>'
-    return enveloped(f"<s:Fault><faultcode>s:Server</faultcode><detail>{detail}</detail></s:Fault>")
+    return build_envelope(f"<s:Fault><faultcode>s:Server</faultcode><detail>{detail}</detail></s:Fault>")
 
 
 def taken() -> bytes:
-    return enveloped(f'<t:SendRequestResponse xmlns:t="{BASE}/1.3"/>')
+    return build_envelope(f'<t:SendRequestResponse xmlns:t="{BASE}/1.3"/>')
 
 
 def events(tmp_path: Path, line: Line, refused: set[str] = frozenset(), **settings: Any) -> StatusEvents:
@@ -81,11 +86,11 @@ def name_in(message: etree._Element) -> str:
 
 @official
 async def test_messages_match_official_schema(tmp_path: Path) -> None:
-    line = Line(taken(), enveloped(f'<t:GetResponseResponse xmlns:t="{BASE}/1.3"/>'), taken())
+    line = Line(taken(), build_envelope(f'<t:GetResponseResponse xmlns:t="{BASE}/1.3"/>'), taken())
     sender = events(tmp_path, line, mnemonic="CLINIC")
     await sender.tell(ORDER, ROW)
     assert await sender.next_answer() is None
-    await sender.acknowledge(Smev3Answer("1a77671a-bcc2-11e8-bb3a-6149e818f8fe", ""))
+    await sender.acknowledge(Smev3Response("1a77671a-bcc2-11e8-bb3a-6149e818f8fe", ""))
     schema = etree.XMLSchema(etree.parse(FOLDER / "smev-message-exchange-types-1.3.xsd"))
     for message in line.sent:
         assert schema.validate(message), schema.error_log
@@ -132,10 +137,10 @@ def test_signed_form_ignores_prefixes_and_line_breaks() -> None:
 @pytest.mark.parametrize("order", ["1", ORDER, str(2**62 - 1)])
 def test_message_id_encodes_order_number(order: str) -> None:
     at = datetime.fromisoformat(ROW["at"])
-    name = message_name(order, ROW, at, 0)
-    assert (UUID(name).version, order_of(name)) == (1, order)
-    assert message_name(order, ROW, at, 0) == name
-    others = [message_name(order, ROW, at, 1), message_name(order, ROW | {"statusId": 4}, at, 0)]
+    name = event_message_id(order, ROW, at, 0)
+    assert (UUID(name).version, order_from_message_id(name)) == (1, order)
+    assert event_message_id(order, ROW, at, 0) == name
+    others = [event_message_id(order, ROW, at, 1), event_message_id(order, ROW | {"statusId": 4}, at, 0)]
     assert len({name, *others}) == 3
 
 
@@ -192,7 +197,7 @@ def response(content: str) -> bytes:
     )
     spaces = f'xmlns:t="{BASE}/1.3" xmlns:b="{BASE}/basic/1.3"'
     response_message = f"<t:ResponseMessage><t:Response>{inside}</t:Response></t:ResponseMessage>"
-    return enveloped(f"<t:GetResponseResponse {spaces}>{response_message}</t:GetResponseResponse>")
+    return build_envelope(f"<t:GetResponseResponse {spaces}>{response_message}</t:GetResponseResponse>")
 
 
 def content(code: str, words: str) -> str:
@@ -220,4 +225,4 @@ REASON = "<t:RejectionReasonDescription>Сбой</t:RejectionReasonDescription>"
 )
 async def test_responses_are_parsed(tmp_path: Path, said: str, refusal: str) -> None:
     found = await events(tmp_path, Line(response(said))).next_answer()
-    assert found == Smev3Answer("a-1", "m-1", refusal)
+    assert found == Smev3Response("a-1", "m-1", refusal)

@@ -10,7 +10,7 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.store.records import deliveries
 from medmost.systems.adapter.definition.load import shipped
-from medmost.systems.error_mapping import failure
+from medmost.systems.error_mapping import error_for_status
 from support.memory.app import HandClock, Town, mappings, town
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -23,7 +23,7 @@ def is_still_at_work(here: Town, times: int) -> None:
     def answer() -> None:
         if times > 1:
             is_still_at_work(here, times - 1)
-        raise failure(
+        raise error_for_status(
             E, 409, shipped("emias").errors.complaint(409, {"error": {"code": "REQUEST_IN_PROGRESS"}}), None
         )
 
@@ -32,7 +32,7 @@ def is_still_at_work(here: Town, times: int) -> None:
 
 @pytest.mark.parametrize("side", [G, E])
 def test_locked_record_is_transient_error(side: Side) -> None:
-    error = failure(side, 423, shipped(side.value).errors.complaint(423, {"code": "OPEN"}), 60.0)
+    error = error_for_status(side, 423, shipped(side.value).errors.complaint(423, {"code": "OPEN"}), 60.0)
     assert isinstance(error, Transient)
     assert (error.code, error.retry_after) == ("MM-SYS-WAIT", 60.0)
 

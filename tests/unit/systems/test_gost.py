@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.features.documents.signatures import checked_signature
+from medmost.features.documents.signatures import validate_signature
 from medmost.systems.signing import gcrypt, gost
 from medmost_stand.doctor import sign_gost
 
@@ -62,4 +62,4 @@ def test_simulated_doctor_signs_with_gost() -> None:
     signature = sign_gost(MESSAGE, "11223344595")
     if signature is None:
         _missing("The GOST engine")
-    assert checked_signature(signature, MESSAGE, "11223344595", gost_only=True).der == signature
+    assert validate_signature(signature, MESSAGE, "11223344595", gost_only=True).der == signature

@@ -10,9 +10,9 @@ from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import Side
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.system import DescribedSystem
-from medmost.systems.error_mapping import failure, lost, unreachable
-from medmost.systems.gosuslugi.orders import MOST_PUT_OFF, Orders, without_order
-from medmost.systems.http.client import Answer, Call, Http
+from medmost.systems.error_mapping import error_for_status, lost_response_error, unreachable_error
+from medmost.systems.gosuslugi.orders import MAX_MISSING_ORDERS, Orders, without_order
+from medmost.systems.http.client import Call, HttpClient, SystemResponse
 from medmost.systems.settings import GosuslugiSettings
 
 G = Side.GOSUSLUGI
@@ -27,15 +27,15 @@ class OrderApi:
     def __init__(self, errors: dict[int, MedmostError]) -> None:
         self.errors = errors
 
-    async def call(self, call: Call) -> Answer:
+    async def call(self, call: Call) -> SystemResponse:
         number = int(call.path.rpartition("/")[2])
         if number in self.errors:
             raise self.errors[number]
-        return Answer(G, 200, {"Content-Type": "application/json"}, b'{"code": "OK", "order": "{}"}')
+        return SystemResponse(G, 200, {"Content-Type": "application/json"}, b'{"code": "OK", "order": "{}"}')
 
 
 def orders(errors: dict[int, MedmostError]) -> Orders:
-    return Orders(cast(Http, OrderApi(errors)), cast(DescribedSystem, None), SETTINGS)
+    return Orders(cast(HttpClient, OrderApi(errors)), cast(DescribedSystem, None), SETTINGS)
 
 
 def rows(number: int) -> list[dict[str, Any]]:
@@ -43,7 +43,7 @@ def rows(number: int) -> list[dict[str, Any]]:
 
 
 def answered(status: int, code: str) -> MedmostError:
-    return failure(G, status, shipped("gosuslugi").errors.complaint(status, {"code": code}), None)
+    return error_for_status(G, status, shipped("gosuslugi").errors.complaint(status, {"code": code}), None)
 
 
 ERRORS = [
@@ -55,7 +55,7 @@ ERRORS = [
     answered(403, "limitation_exception"),
     answered(409, "limitation_exception"),
     answered(410, "archived"),
-    lost(G, "timeout"),
+    lost_response_error(G, "timeout"),
 ]
 
 
@@ -74,17 +74,17 @@ async def test_sole_failing_order_is_deferred_on_second_attempt() -> None:
     assert without_order(await api.completed(rows(1), 0.0)) == ["0"]
 
 
-@pytest.mark.parametrize("error", [answered(500, "internal_error"), unreachable(G, "refused")], ids=str)
+@pytest.mark.parametrize("error", [answered(500, "internal_error"), unreachable_error(G, "refused")], ids=str)
 async def test_order_api_outage_stops_polling_cycle(error: MedmostError) -> None:
-    api = orders(dict.fromkeys(range(MOST_PUT_OFF + 1), error))
+    api = orders(dict.fromkeys(range(MAX_MISSING_ORDERS + 1), error))
     for _ in range(3):
         with pytest.raises(Transient):
-            await api.completed(rows(MOST_PUT_OFF + 1), 0.0)
+            await api.completed(rows(MAX_MISSING_ORDERS + 1), 0.0)
 
 
 def test_rate_limit_response_is_transient() -> None:
     for status in (400, 403, 409):
-        error = failure(
+        error = error_for_status(
             G, status, shipped("gosuslugi").errors.complaint(status, {"code": "limitation_exception"}), 30.0
         )
         assert isinstance(error, Transient)

@@ -17,7 +17,7 @@ from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.systems.adapter.definition.language import Errors
 from medmost.systems.adapter.definition.load import shipped, shipped_names
-from medmost.systems.error_mapping import Complaint, failure
+from medmost.systems.error_mapping import RemoteError, error_for_status
 from support.memory.app import HandClock, Town, mappings, town
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -133,12 +133,12 @@ def errors(**means: Any) -> Errors:
 
 def test_first_present_path_provides_error_code() -> None:
     definition = errors()
-    assert definition.complaint(400, {"issue": {"code": 7, "text": "Нет", "at": "phone"}}) == Complaint(
+    assert definition.complaint(400, {"issue": {"code": 7, "text": "Нет", "at": "phone"}}) == RemoteError(
         "7", "Нет", "phone"
     )
-    assert definition.complaint(400, {"error": "invalid_client"}) == Complaint("invalid_client", "")
+    assert definition.complaint(400, {"error": "invalid_client"}) == RemoteError("invalid_client", "")
     for body in (None, [], "x", {"issue": []}, {"error": {"deep": 1}}):
-        assert definition.complaint(418, body) == Complaint("HTTP 418", "")
+        assert definition.complaint(418, body) == RemoteError("HTTP 418", "")
 
 
 def test_code_takes_precedence_over_message_and_status() -> None:
@@ -162,7 +162,7 @@ def test_code_takes_precedence_over_message_and_status() -> None:
 )
 def test_rejection_includes_its_meaning(side: Side, status: int, body: Any, means: str | None) -> None:
     complain = shipped("emias").errors.complaint if side is E else shipped("gosuslugi").errors.complaint
-    error: MedmostError = failure(side, status, complain(status, body), None)
+    error: MedmostError = error_for_status(side, status, complain(status, body), None)
     assert isinstance(error, Refused)
     assert error.means == means
 

@@ -18,13 +18,13 @@ from markupsafe import Markup
 from medmost.systems.signing.signer import make_signer
 from medmost.systems.soap.envelope import (
     Addressing,
-    NoEnvelope,
+    InvalidEnvelope,
     Templates,
+    build_envelope,
+    build_signed_envelope,
     canonical,
-    enveloped,
     fault,
     read_message,
-    signed,
 )
 from support.signing_keys import ecdsa_files
 
@@ -43,7 +43,7 @@ ADDRESSING = Addressing(
 
 @pytest.mark.parametrize("version", ["1.1", "1.2"])
 def test_elements_are_found_by_local_names(version: str) -> None:
-    message = read_message(enveloped(ASKED, version, relates_to="m-1"))
+    message = read_message(build_envelope(ASKED, version, relates_to="m-1"))
     assert (message.version, message.name) == (version, "GetPatientInfoRequest")
     assert message.namespace == "http://www.rt-eu.ru/med/er/v2_0"
     assert (message.text("Patient_Data/SNILS"), message.text("Patient_Data/Phone")) == ("112", "")
@@ -57,15 +57,15 @@ def test_elements_are_found_by_local_names(version: str) -> None:
         (b"", "not well-formed XML"),
         (b"<nonsense", "not well-formed XML"),
         (b"<html><body/></html>", "not a SOAP envelope"),
-        (enveloped(""), "empty"),
+        (build_envelope(""), "empty"),
         (
-            b'<!DOCTYPE x [<!ENTITY e SYSTEM "file:///etc/hostname">]>' + enveloped("<a>&e;</a>")[38:],
+            b'<!DOCTYPE x [<!ENTITY e SYSTEM "file:///etc/hostname">]>' + build_envelope("<a>&e;</a>")[38:],
             "document type",
         ),
     ],
 )
 def test_invalid_envelope_is_rejected(raw: bytes, wrong: str) -> None:
-    with pytest.raises(NoEnvelope, match=wrong):
+    with pytest.raises(InvalidEnvelope, match=wrong):
         read_message(raw)
 
 
@@ -84,7 +84,9 @@ async def test_signature_covers_body_timestamp_and_addressing_headers(tmp_path: 
         make_signer("ecdsa", *map(str, ecdsa_files(tmp_path))),
         datetime(2026, 12, 1, 7, 15, tzinfo=UTC),
     )
-    root = etree.fromstring(await signed(Templates(), Markup("<a>ё</a>"), ADDRESSING, signer, at))
+    root = etree.fromstring(
+        await build_signed_envelope(Templates(), Markup("<a>ё</a>"), ADDRESSING, signer, at)
+    )
     named = {element.get(ID): element for element in root.iter() if element.get(ID)}
     references = list(root.iter(f"{DS}Reference"))
     assert [named[reference.get("URI")[1:]].tag.rpartition("}")[2] for reference in references] == [

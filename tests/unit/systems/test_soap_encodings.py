@@ -13,7 +13,7 @@ from lxml import etree
 from medmost.domain.record import Side
 from medmost.systems.soap.client import not_soap_error
 from medmost.systems.soap.encoding import MAX_DECOMPRESSED_BYTES
-from medmost.systems.soap.envelope import NoEnvelope, Templates, fault, read_message
+from medmost.systems.soap.envelope import InvalidEnvelope, Templates, fault, read_message
 
 XML = (
     '<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body><m>{}</m></s:Body></s:Envelope>'
@@ -80,7 +80,7 @@ def test_attachment_is_inlined_byte_for_byte() -> None:
     ids=["too large", "truncated", "charset", "not multipart", "attachment"],
 )
 def test_invalid_encoding_is_rejected_with_its_reason(body: bytes, headers: dict, reason: str) -> None:
-    with pytest.raises(NoEnvelope, match=reason):
+    with pytest.raises(InvalidEnvelope, match=reason):
         read_message(body, headers)
 
 

@@ -16,8 +16,14 @@ from cryptography.x509.oid import NameOID
 from markupsafe import Markup
 
 from medmost.systems.signing.signer import make_signer
-from medmost.systems.soap.envelope import Addressing, Templates, enveloped, read_message, signed
-from medmost.systems.soap.signatures import NotSigned, check_signature
+from medmost.systems.soap.envelope import (
+    Addressing,
+    Templates,
+    build_envelope,
+    build_signed_envelope,
+    read_message,
+)
+from medmost.systems.soap.signatures import SignatureError, check_signature
 from medmost_stand.credentials import gost_pair
 from support.signing_keys import ecdsa_files
 
@@ -65,7 +71,7 @@ def signers(folder: Path) -> dict[str, Any]:
 
 
 async def message(signer: Any) -> bytes:
-    return await signed(Templates(), BODY, ADDRESSING, signer, NOW)
+    return await build_signed_envelope(Templates(), BODY, ADDRESSING, signer, NOW)
 
 
 @pytest.mark.parametrize("name", ["ecdsa", "rsa-sha1", "rsa-sha256"])
@@ -73,7 +79,7 @@ async def test_message_from_trusted_caller_is_accepted(tmp_path: Path, name: str
     signer = signers(tmp_path)[name]
     raw = await message(signer)
     check_signature(read_message(raw), [b"another", signer.certificate()], NOW)
-    with pytest.raises(NotSigned, match="not signed by a trusted"):
+    with pytest.raises(SignatureError, match="not signed by a trusted"):
         check_signature(read_message(raw), [signers(tmp_path)[name].certificate()], NOW)
 
 
@@ -102,14 +108,14 @@ async def test_gost_signature_is_accepted_in_both_byte_orders(tmp_path: Path) ->
 async def test_modified_message_is_rejected(tmp_path: Path, change: tuple[bytes, bytes], why: str) -> None:
     signer = signers(tmp_path)["ecdsa"]
     raw = (await message(signer)).replace(*change)
-    with pytest.raises(NotSigned, match=why):
+    with pytest.raises(SignatureError, match=why):
         check_signature(read_message(raw), [signer.certificate()], NOW)
 
 
 async def test_expired_and_unsigned_messages_are_rejected(tmp_path: Path) -> None:
     signer = signers(tmp_path)["ecdsa"]
     raw = await message(signer)
-    with pytest.raises(NotSigned, match="has expired"):
+    with pytest.raises(SignatureError, match="has expired"):
         check_signature(read_message(raw), [signer.certificate()], NOW + timedelta(hours=1))
-    with pytest.raises(NotSigned, match="one signature"):
-        check_signature(read_message(enveloped(BODY)), [signer.certificate()], NOW)
+    with pytest.raises(SignatureError, match="one signature"):
+        check_signature(read_message(build_envelope(BODY)), [signer.certificate()], NOW)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from contract.system_ends import MemoryVault
-from medmost.config.system_files import check_together, kind_folders, systems_in
+from medmost.config.system_files import kind_folders, systems_in, validate_definitions
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
@@ -64,7 +64,7 @@ def test_configuration_accepts_class_and_its_kinds(tmp_path: Path) -> None:
     (tmp_path / "systems.toml").write_text('[emias]\nsystem = "soap"\n', encoding="utf-8")
     systems = systems_in(tmp_path)
     mappings = load_mappings(kind_folders(tmp_path, systems))
-    check_together(systems, mappings)
+    validate_definitions(systems, mappings)
     assert set(mappings) == {"policy"}
 
 
@@ -91,4 +91,4 @@ def test_unsupported_login_method_is_rejected(tmp_path: Path, side: str, login: 
     text = (SHIPPED / "emias.yaml").read_text("utf-8").replace("by: client credentials", f"by: {login}")
     (tmp_path / "systems" / f"{side}.yaml").write_text(text, encoding="utf-8")
     with pytest.raises(Fatal, match=r"MM-SYSTEM-RULE.*allowed: "):
-        check_together(systems_in(tmp_path), {})
+        validate_definitions(systems_in(tmp_path), {})

@@ -14,7 +14,7 @@ from medmost.systems.adapter.auth import constant_header
 from medmost.systems.adapter.definition.language import Changed, Login, Record, Version
 from medmost.systems.adapter.paths import place_reader
 from medmost.systems.adapter.record import RecordForm
-from medmost.systems.error_mapping import until_reset
+from medmost.systems.error_mapping import seconds_until_reset
 from medmost.systems.http.client import _quote_path
 from medmost.systems.settings import EmiasSettings
 
@@ -73,7 +73,7 @@ def test_timestamp_used_as_version_is_sent_back() -> None:
 def test_rate_limit_reset_is_converted_to_delay(shown: str | None, seconds: float | None) -> None:
     """X-RateLimit-Reset can be either a timestamp or a number of seconds."""
     now = datetime(2026, 12, 24, 10, tzinfo=UTC)
-    assert until_reset(shown, now) == seconds
+    assert seconds_until_reset(shown, now) == seconds
 
 
 def test_path_is_quoted_once() -> None:

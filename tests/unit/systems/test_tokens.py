@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from medmost.domain.errors import Fatal, Transient
-from medmost.systems.http.tokens import Grant, TokenKeeper, TokenLease, margin
+from medmost.systems.http.tokens import Grant, TokenLease, TokenManager, renewal_margin
 
 
 class HandClock:
@@ -58,14 +58,14 @@ class Drawer:
         self.secret = secret
 
 
-def keeper(issuer: Issuer, clock: HandClock, drawer: Drawer | None = None) -> TokenKeeper:
+def keeper(issuer: Issuer, clock: HandClock, drawer: Drawer | None = None) -> TokenManager:
     drawer = drawer or Drawer()
-    return TokenKeeper(issuer.obtain, drawer.load, drawer.save, clock)
+    return TokenManager(issuer.obtain, drawer.load, drawer.save, clock)
 
 
 @pytest.mark.parametrize(("life", "left"), [(3600, 720), (600, 120), (100, 50), (5, 2.5)])
 def test_renewal_margin_scales_with_lifetime(life: float, left: float) -> None:
-    assert margin(life) == left
+    assert renewal_margin(life) == left
 
 
 async def test_token_is_renewed_before_it_expires() -> None:
@@ -200,7 +200,7 @@ class Turns:
 async def test_one_of_many_processes_renews() -> None:
     issuer, clock, drawer, turns = Issuer(), HandClock(), Drawer(), Turns()
     processes = [
-        TokenKeeper(issuer.obtain, drawer.load, drawer.save, clock, turns.of(n)) for n in range(1, 5)
+        TokenManager(issuer.obtain, drawer.load, drawer.save, clock, turns.of(n)) for n in range(1, 5)
     ]
     for renewal in (1, 2, 3):
         assert {await process.token() for process in processes} == {f"t{renewal}"}

@@ -20,10 +20,10 @@ from medmost.features.checks import views as systems_page
 from medmost.features.conflicts import views as conflict_pages
 from medmost.features.mappings import views as admin_pages
 from medmost.features.pairs import views as records
-from medmost.i18n.formatting import LONGEST, as_text, compared, look_alike
+from medmost.i18n.formatting import MAX_DIFF_CHARS, as_text, compared, look_alike
 from medmost.i18n.texts import TEXTS
-from medmost.web.csv_export import FORMULA, as_csv, as_sheet_csv
-from medmost.web.guards import way_back
+from medmost.web.csv_export import FORMULA_PREFIXES, as_csv, as_sheet_csv
+from medmost.web.guards import safe_redirect_target
 from medmost.web.rendering import template_directories
 from medmost.web.responses import status_of
 
@@ -45,7 +45,7 @@ def test_only_characters_that_differ_are_marked() -> None:
     assert compared("Иванова", "Иванов") == [("Иванов", False), ("а", True)]
     assert compared(None, "x") == []
     assert compared(["a"], ["a"]) == [(as_text(["a"]), False)]
-    assert compared("a" * (LONGEST + 1), "b") == [("a" * (LONGEST + 1), True)]
+    assert compared("a" * (MAX_DIFF_CHARS + 1), "b") == [("a" * (MAX_DIFF_CHARS + 1), True)]
 
 
 @given(act=CELL, actor=CELL, extra=CELL)
@@ -53,19 +53,19 @@ def test_no_exported_cell_is_a_formula(act: str, actor: str, extra: str) -> None
     exported = as_csv(("act", "actor", "more"), [(act, actor, extra)])
     lines = list(csv.reader(io.StringIO(exported.decode("utf-8-sig"), newline="")))
     assert len(lines) == 2
-    assert not [cell for cell in lines[1] if cell.startswith(FORMULA)]
+    assert not [cell for cell in lines[1] if cell.startswith(FORMULA_PREFIXES)]
 
 
 @pytest.mark.parametrize("path", ["/", "/conflicts?state=open", "/pairs/7"])
 def test_return_url_accepts_local_paths(path: str) -> None:
-    assert way_back(path) == path
+    assert safe_redirect_target(path) == path
 
 
 @pytest.mark.parametrize(
     "path", ["", "x", "//e.example", "/\\e.example", "https://e.example/", "/sign-in?next=/"]
 )
 def test_invalid_return_url_falls_back_to_the_home_page(path: str) -> None:
-    assert way_back(path) == "/"
+    assert safe_redirect_target(path) == "/"
 
 
 def test_no_template_shadows_another() -> None:

@@ -22,7 +22,7 @@ def test_every_incident_code_has_a_meaning_and_a_remedy(lang: Lang) -> None:
         "MM-SYS-DOWN",
         "MM-STALE",
     ):
-        explanation = manual.explained(code, lang)
+        explanation = manual.explain_code(code, lang)
         assert explanation is not None, code
         assert explanation.meaning, code
         assert explanation.remedy, code
@@ -33,7 +33,7 @@ def test_recovery_sections_referenced_by_codes_exist(lang: Lang) -> None:
     codes = manual.codes(lang)
     assert len(codes) > 150
     for code, (_, remedy) in codes.items():
-        explanation = manual.explained(code, lang)
+        explanation = manual.explain_code(code, lang)
         assert explanation is not None
         assert bool(explanation.steps) == ("recovery.md#" in remedy), code
 
@@ -71,4 +71,4 @@ def test_unknown_file_is_not_served(name: str) -> None:
 
 
 def test_unknown_code_has_no_explanation() -> None:
-    assert manual.explained("MM-NOTHING-SUCH", "ru") is None
+    assert manual.explain_code("MM-NOTHING-SUCH", "ru") is None

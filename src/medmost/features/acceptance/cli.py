@@ -10,10 +10,10 @@ from rich.text import Text
 
 from medmost import __version__
 from medmost.features.acceptance.schemas import AcceptSystems
-from medmost.terminal.config import configured
+from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import out, say
+from medmost.terminal.output import localized, out
 
 
 def accept(
@@ -31,7 +31,7 @@ def accept(
 
     code, result = perform(config, AcceptSystems(read_only=read_only))
     if report is not None:
-        settings = configured(config)
+        settings = load_command_config(config)
         facts = {
             "version": __version__,
             "environment": settings.environment.name,
@@ -47,11 +47,13 @@ def _show(result: dict[str, Any]) -> None:
     for requirement in result["tried"]:
         mark = ("✗", "red") if requirement["troubles"] else ("✓", "green")
         out.print(
-            Text.assemble(mark, f" {requirement['id']} {say(requirement['ru'][0], requirement['en'][0])}")
+            Text.assemble(
+                mark, f" {requirement['id']} {localized(requirement['ru'][0], requirement['en'][0])}"
+            )
         )
         for ru, en in requirement["troubles"]:
-            out.print(f"    {say(ru, en)}")
-    good = say("Испытания пройдены", "The tests are passed")
-    out.print(good if result["passed"] else say("Испытания не пройдены", "The tests are not passed"))
+            out.print(f"    {localized(ru, en)}")
+    good = localized("Испытания пройдены", "The tests are passed")
+    out.print(good if result["passed"] else localized("Испытания не пройдены", "The tests are not passed"))
     for name in result.get("files", ()):
         out.print(name)

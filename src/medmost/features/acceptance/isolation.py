@@ -10,12 +10,12 @@ from typing import Any
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Observation
 from medmost.systems.contract import Accepted, Cursor, Page, System, Unready, Write
-from medmost.systems.proxy import Forwarding
+from medmost.systems.proxy import SystemProxy
 
 CUT = "MM-ACPT-CUT"
 
 
-class TestRecordsOnly(Forwarding):
+class TestRecordsOnly(SystemProxy):
     """A system wrapper that exposes only test records.
 
     Setting `cut` makes the system unreachable, to simulate an outage.

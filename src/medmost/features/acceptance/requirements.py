@@ -14,7 +14,7 @@ from medmost.features.acceptance.isolation import CUT
 from medmost.features.acceptance.sample_records import CHANGES, differing
 from medmost.features.acceptance.sandbox import LONGEST, WHOLE, Workbench
 from medmost.features.checks.connectivity import check
-from medmost.i18n.system_titles import titled
+from medmost.i18n.system_titles import apply_system_titles
 from medmost.logging import correlation
 from medmost.systems.contract import whole
 
@@ -279,8 +279,8 @@ async def _delete(rig: Workbench) -> list[Trouble]:
     if await rig.shown(G, "vaccination", rig.objects.vaccination()):
         return [
             (
-                titled("vaccination: удалённое в ЕМИАС осталось на Госуслугах"),
-                titled("vaccination: deleted at EMIAS, still at Gosuslugi"),
+                apply_system_titles("vaccination: удалённое в ЕМИАС осталось на Госуслугах"),
+                apply_system_titles("vaccination: deleted at EMIAS, still at Gosuslugi"),
             )
         ]
     return []

@@ -15,7 +15,7 @@ from medmost.features.acceptance.requirements import carry_out
 from medmost.features.acceptance.sample_records import TestRecords
 from medmost.features.acceptance.sandbox import PATIENCE, open_rig
 from medmost.features.acceptance.schemas import RequirementResult
-from medmost.i18n.system_titles import titled
+from medmost.i18n.system_titles import apply_system_titles
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 
@@ -81,7 +81,7 @@ async def accept(
 
 def _titled(texts: tuple[str, str, str]) -> tuple[str, str, str]:
     requirement, method, expected = texts
-    return titled(requirement), titled(method), titled(expected)
+    return apply_system_titles(requirement), apply_system_titles(method), apply_system_titles(expected)
 
 
 def _now(context: Context) -> str:

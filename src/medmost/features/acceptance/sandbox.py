@@ -14,8 +14,8 @@ from medmost.domain.record import BOTH, Fields, Side
 from medmost.features.acceptance.cleanup import clear
 from medmost.features.acceptance.isolation import TestRecordsOnly
 from medmost.features.acceptance.sample_records import TestRecords
-from medmost.files.tempdir import PrivateFolder
-from medmost.queue.embedded import Doorbell
+from medmost.files.tempdir import PrivateDirectory
+from medmost.queue.embedded import Wakeup
 from medmost.store import settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.controls import stages
@@ -151,12 +151,12 @@ async def open_rig(
     test_context = replace(
         context, cipher=Cipher(secrets.token_bytes(32)), watch=SchemaWatch(), deadline=10.0, lease=35.0
     )
-    with PrivateFolder() as folder:
+    with PrivateDirectory() as folder:
         database = await SqliteDatabase(Path(folder) / "state.db").open()
         try:
             await database.write(lambda tx: _open_all(tx, test_context))
             systems = {side: TestRecordsOnly(ends[side]) for side in BOTH}
-            engine = Engine(test_context, database, systems, Doorbell(), PollInterval(300.0, 900.0))
+            engine = Engine(test_context, database, systems, Wakeup(), PollInterval(300.0, 900.0))
             yield Workbench(test_context, database, systems, engine, objects, ends, patience)
         finally:
             await database.close()

@@ -13,10 +13,10 @@ from medmost.domain.record import Side
 from medmost.features.acceptance.runner import accept
 from medmost.features.acceptance.schemas import Acceptance, AcceptSystems, TriedSystem, TrySystem
 from medmost.features.acceptance.system_probe import FEW, SystemTrial
-from medmost.features.common.service import known_kinds, note
+from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.operations.progress import Progress
 from medmost.store.controls import stages
-from medmost.systems.channels import BY_EXCHANGE, EXCHANGE
+from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS
 
 
 async def try_system(app: App, request: TrySystem) -> TriedSystem:
@@ -26,13 +26,15 @@ async def try_system(app: App, request: TrySystem) -> TriedSystem:
         Fatal: MM-SYSTEM-TRY if writing is requested while the running engine would synchronize the test
             record, or in production without confirmation.
     """
-    side, write, (kind,) = request.side, request.write, known_kinds(app, request.kind)
+    side, write, (kind,) = request.side, request.write, resolve_kinds(app, request.kind)
     if write:
         await _may_write(app, kind, consent=request.yes)
     exchanges = await connect_exchanges(
         app.config, app.context, app.database, app.engine.leaders, page_size=FEW, overlap=1.0
     )
-    exchanged = side is Side.EMIAS or app.config.systems.gosuslugi.channels.get(kind, EXCHANGE) in BY_EXCHANGE
+    exchanged = (
+        side is Side.EMIAS or app.config.systems.gosuslugi.channels.get(kind, EXCHANGE) in EXCHANGE_CHANNELS
+    )
     trial = SystemTrial(
         app.systems[side],
         app.context.mappings[kind],
@@ -46,7 +48,7 @@ async def try_system(app: App, request: TrySystem) -> TriedSystem:
             await system.close()
     entry: dict[str, Any] = {"act": "system.try", "side": side.value, "kind": kind, "write": write}
     entry |= {"broken": sum(step.broken for step in trial.steps), "actor": request.actor}
-    await app.database.write(lambda tx: note(tx, app, entry))
+    await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     return TriedSystem(side, kind, trial.steps)
 
 
@@ -87,7 +89,7 @@ async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -
     failed = [result.id for result in protocol.tried if not result.passed]
     entry = {"act": "accept", "tag": protocol.tag, "passed": protocol.passed, "failed": failed}
     entry |= {"actor": request.actor, "mapping": app.mapping_hash}
-    await app.database.write(lambda tx: note(tx, app, entry))
+    await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     return Acceptance(
         passed=protocol.passed, failed=failed, mapping=app.mapping_hash, **msgspec.structs.asdict(protocol)
     )

@@ -12,7 +12,7 @@ from medmost.domain.record import Side
 from medmost.features.acceptance.schemas import TrySystem
 from medmost.terminal.execute import ask, finish
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import out, say, tell
+from medmost.terminal.output import localized, out, print_localized
 
 if TYPE_CHECKING:
     from medmost.systems.adapter.definition.language import SystemFile
@@ -35,7 +35,7 @@ def check(file: Annotated[Path, typer.Argument(metavar="FILE")], json: Json = Fa
 
 def _check_with_mappings(system: SystemFile, file: Path) -> None:
     """Apply the rules of `mapping check` that concern a clinic system's file, if its mappings are valid."""
-    from medmost.config.system_files import check_together, kind_folders
+    from medmost.config.system_files import kind_folders, validate_definitions
     from medmost.mapping.load import try_mappings
 
     if system.login.by == "esia" or system.system == Side.GOSUSLUGI:
@@ -43,7 +43,7 @@ def _check_with_mappings(system: SystemFile, file: Path) -> None:
     systems = {Side.EMIAS: system}
     mappings, errors = try_mappings(kind_folders(file.resolve().parent.parent, systems))
     if not errors and (system.collections or {}).keys() <= mappings.keys():
-        check_together(systems, mappings)
+        validate_definitions(systems, mappings)
 
 
 @app.command("try")
@@ -59,22 +59,26 @@ def try_(
 ) -> None:
     """Показать делом, какие обещания система выполняет. Код 1, если какое-то не выполнено."""
     if system not in tuple(Side):
-        raise typer.BadParameter(say("нужно gosuslugi или emias", "gosuslugi or emias is needed"))
+        raise typer.BadParameter(localized("нужно gosuslugi или emias", "gosuslugi or emias is needed"))
     request = TrySystem(side=Side(system), kind=kind, write=write, yes=yes)
     ask(config, request, json, _tried)
 
 
 def _checked(result: dict[str, Any]) -> None:
-    title = say(result["title"]["ru"], result["title"]["en"])
-    tell(f"{title}: файл верен", f"{title}: the file is right")
+    title = localized(result["title"]["ru"], result["title"]["en"])
+    print_localized(f"{title}: файл верен", f"{title}: the file is right")
     for limit in result["limits"]:
-        out.print(f"– {say(limit['ru'], limit['en'])}")
+        out.print(f"– {localized(limit['ru'], limit['en'])}")
 
 
 def _tried(result: dict[str, Any]) -> None:
     for step in result["steps"]:
         mark = ("✓", "green") if step["kept"] else ("✗", "red") if step["promised"] else ("–", "yellow")
-        reason = say(step["why_ru"], step["why"])
+        reason = localized(step["why_ru"], step["why"])
         why = f": {reason}" if reason else ""
-        why += "" if step["promised"] or step["kept"] else say(" (файл этого не обещает)", " (not promised)")
-        out.print(Text.assemble(mark, f" {say(step['ru'], step['en'])}{why}"))
+        why += (
+            ""
+            if step["promised"] or step["kept"]
+            else localized(" (файл этого не обещает)", " (not promised)")
+        )
+        out.print(Text.assemble(mark, f" {localized(step['ru'], step['en'])}{why}"))

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from medmost.domain.errors import Fatal
-from medmost.systems.signing.certificates import UNREADABLE
+from medmost.systems.signing.certificates import CERTIFICATE_ERRORS
 from medmost.systems.signing.signer import memory_file
 
 OGRN_OID: Final = "1.2.643.100.1"
@@ -68,7 +68,7 @@ def same_key(key: str, certificate: str) -> bool:
             .public_bytes(serialization.Encoding.PEM)
             .decode()
         )
-    except UNREADABLE:
+    except CERTIFICATE_ERRORS:
         return False
     with memory_file(key.encode()) as key_fd, memory_file(certificate_pem.encode()) as certificate_fd:
         key_public = _openssl("pkey", "-pubout", "-in", f"/dev/fd/{key_fd}", files=(key_fd,))
@@ -94,7 +94,7 @@ def subject_ogrn(certificate: str) -> str | None:
         with warnings.catch_warnings():
             warnings.filterwarnings("ignore", "Attribute's length", UserWarning)
             subject = x509.load_pem_x509_certificate(certificate.encode()).subject
-    except UNREADABLE:
+    except CERTIFICATE_ERRORS:
         return None
     attributes = subject.get_attributes_for_oid(x509.ObjectIdentifier(OGRN_OID))
     return str(attributes[0].value) if attributes else None

@@ -11,15 +11,15 @@ import typer
 from rich.text import Text
 
 from medmost.domain.errors import Fatal, MedmostError
-from medmost.i18n.system_titles import titled
+from medmost.i18n.system_titles import apply_system_titles
 from medmost.terminal.config import config_folder
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import as_json, complain, err, out, say, tell
+from medmost.terminal.output import as_json, err, localized, out, print_error, print_localized
 
 if TYPE_CHECKING:
     from medmost.features.access.config_editor import Installation
     from medmost.features.access.questions import Question
-    from medmost.features.access.service import Standing
+    from medmost.features.access.service import RegistrationStatus
 
 
 def access(
@@ -36,18 +36,18 @@ def access(
 
     from medmost.config.system_files import systems_in, use_titles
     from medmost.features.access.config_editor import Installation
-    from medmost.features.access.service import fill
+    from medmost.features.access.service import apply_answers
 
     installation = Installation(config_folder(config))
     use_titles(systems_in(installation.folder))
     values = _collect_values(answers, set_ or [])
-    status = fill(installation, values)
+    status = apply_answers(installation, values)
     if register:
         # Imported lazily, because it loads the HTTP client.
         from medmost.features.access.registration import register as register_at_both
 
         asyncio.run(register_at_both(installation, values))
-        status = fill(installation, {})
+        status = apply_answers(installation, {})
     elif not values and not json and sys.stdin.isatty():
         status = _prompt_for_missing(installation, status)
     _print_status(status, json)
@@ -56,54 +56,54 @@ def access(
 
 def _collect_values(answers: Path | None, assignments: list[str]) -> dict[str, str]:
     """Return the validated values from the answers file, overridden by the `--set` options."""
-    from medmost.features.access.questions import checked, read_answers
+    from medmost.features.access.questions import read_answers, validate_answer
 
     raw = read_answers(answers) if answers is not None else {}
     base_dir = answers.parent if answers is not None else Path.cwd()
-    values = {key: checked(key, value, os.environ, base_dir) for key, value in raw.items() if value}
+    values = {key: validate_answer(key, value, os.environ, base_dir) for key, value in raw.items() if value}
     for assignment in assignments:
         key, separator, value = assignment.partition("=")
         if not separator:
             raise Fatal(
                 "MM-ACC-ANSWER", f"--set {key}: нужно КЛЮЧ=ЗНАЧЕНИЕ", f"--set {key}: expected KEY=VALUE"
             )
-        values[key] = checked(key, value, os.environ, Path.cwd())
+        values[key] = validate_answer(key, value, os.environ, Path.cwd())
     return values
 
 
-def _prompt_for_missing(installation: Installation, status: Standing) -> Standing:
+def _prompt_for_missing(installation: Installation, status: RegistrationStatus) -> RegistrationStatus:
     """Prompt the user for each missing value. Empty input skips the value."""
     from medmost.features.access.questions import BY_KEY
-    from medmost.features.access.service import fill
+    from medmost.features.access.service import apply_answers
 
-    err.print(say("Пустой ответ — вписать потом.", "Press Enter to skip a value and set it later."))
+    err.print(localized("Пустой ответ — вписать потом.", "Press Enter to skip a value and set it later."))
     keys = [key for step in status.steps if not step.done for key in step.asks]
     for key in keys:
         value = _prompt(BY_KEY[key])
         if value is None:
             continue
         try:
-            status = fill(installation, {key: value})
+            status = apply_answers(installation, {key: value})
         except MedmostError as error:
-            complain(error)
+            print_error(error)
     return status
 
 
 def _prompt(question: Question) -> str | None:
-    from medmost.features.access.questions import checked
+    from medmost.features.access.questions import validate_answer
 
     while True:
-        prompt = titled(say(question.ru, question.en))
+        prompt = apply_system_titles(localized(question.ru, question.en))
         text = str(typer.prompt(prompt, default="", show_default=False, hide_input=question.secret, err=True))
         if not text.strip():
             return None
         try:
-            return checked(question.key, text, os.environ, Path.cwd())
+            return validate_answer(question.key, text, os.environ, Path.cwd())
         except MedmostError as error:
-            complain(error)
+            print_error(error)
 
 
-def _print_status(status: Standing, json: bool) -> None:
+def _print_status(status: RegistrationStatus, json: bool) -> None:
     import msgspec
 
     if json:
@@ -112,11 +112,11 @@ def _print_status(status: Standing, json: bool) -> None:
         return
     for step in status.steps:
         icon = ("✓", "green") if step.done else ("✗", "red") if step.required else ("!", "yellow")
-        out.print(Text.assemble(icon, f" {say(step.ru, step.en)}"))
+        out.print(Text.assemble(icon, f" {localized(step.ru, step.en)}"))
         if not step.done:
-            out.print(f"    {say(step.todo_ru, step.todo_en)}")
+            out.print(f"    {localized(step.todo_ru, step.todo_en)}")
     for ru, en in status.warnings:
-        tell(ru, en, style="bold red")
+        print_localized(ru, en, style="bold red")
     if status.ready:
         ready = ("Для связи с системами всё есть", "Both systems are configured")
-        tell(f"{ready[0]}. Дальше: medmost check", f"{ready[1]}. Next: medmost check")
+        print_localized(f"{ready[0]}. Дальше: medmost check", f"{ready[1]}. Next: medmost check")

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from medmost.domain.errors import Fatal
-from medmost.files.access import hand_over, make_folder, reason, write_new
+from medmost.files.access import inherit_owner, make_directory, reason, write_new
 
-KEPT: Final = "access.toml"
+ACCESS_FILE: Final = "access.toml"
 """The file that stores organization details that are not settings. It contains no secrets."""
 _HEADER = re.compile(r"\s*\[\s*([\w.-]+)\s*\]")
 
@@ -65,19 +65,19 @@ class Installation:
     def put_secret(self, name: str, text: str) -> None:
         """Write a secret to a file that is never readable by other users, even briefly."""
         path = self._secret_path(name)
-        make_folder(path.parent, 0o700)
+        make_directory(path.parent, 0o700)
         if self.secret(name) != text.strip():
             self._write(path, text.strip() + "\n", 0o600)
 
-    def put_paper(self, name: str, text: str) -> Path:
+    def write_document(self, name: str, text: str) -> Path:
         """Write a document for a third party to `access/`, and return its path."""
         path = self.folder / "access" / name
-        make_folder(path.parent)
+        make_directory(path.parent)
         self._write(path, text, 0o644)
         return path
 
     def paper(self, name: str) -> str:
-        """Return a document written by `put_paper`, or an empty string if it does not exist."""
+        """Return a document written by `write_document`, or an empty string if it does not exist."""
         path = self.folder / "access" / name
         return path.read_text(encoding="utf-8-sig") if path.is_file() else ""
 
@@ -90,7 +90,7 @@ class Installation:
         try:
             temp_path.unlink(missing_ok=True)
             write_new(temp_path, text.encode(), mode)
-            hand_over(temp_path, like=path if path.exists() else None)
+            inherit_owner(temp_path, like=path if path.exists() else None)
             temp_path.replace(path)
         except OSError as error:
             raise Fatal("MM-CFG-FILE", *reason(path, error)) from error

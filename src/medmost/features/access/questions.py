@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from stdnum.exceptions import ValidationError
 from stdnum.ru import inn, ogrn
 
-from medmost.config.urls import is_web_address
+from medmost.config.urls import is_web_url
 from medmost.config.validation import is_loopback
 from medmost.domain.errors import Fatal
 from medmost.systems.signing.certificates import read_certificate
@@ -72,7 +72,7 @@ def _inn(value: str) -> str:
 
 
 def _address(value: str) -> str:
-    if not is_web_address(value):
+    if not is_web_url(value):
         raise _invalid(
             "адрес вида https://имя[:порт], без пароля", "an address like https://name[:port], no password"
         )
@@ -200,7 +200,7 @@ QUESTIONS: Final = (
 BY_KEY: Final = {question.key: question for question in QUESTIONS}
 
 
-def checked(key: str, value: str, environ: Mapping[str, str], folder: Path) -> str:
+def validate_answer(key: str, value: str, environ: Mapping[str, str], folder: Path) -> str:
     """Resolve, validate and normalize a value.
 
     Raises:

@@ -17,9 +17,9 @@ import orjson
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.features.access.certificate_request import same_key
-from medmost.features.access.config_editor import KEPT, Installation
+from medmost.features.access.config_editor import ACCESS_FILE, Installation
 from medmost.features.access.forms import SCOPES, redirect_addresses
-from medmost.features.access.service import CERTIFICATE, KEY, REQUEST, take_certificate
+from medmost.features.access.service import CERTIFICATE, KEY, REQUEST, store_certificate
 
 _TIMEOUT_SECONDS = 30.0
 Body = dict[str, Any]
@@ -112,7 +112,7 @@ async def _register_gosuslugi(installation: Installation, api: _RegistrationClie
     certificate = installation.secret(CERTIFICATE)
     if not certificate or not same_key(installation.secret(KEY), certificate):
         _, issued = await api.call("POST", f"{base}/certificates", {"request": installation.paper(REQUEST)})
-        take_certificate(installation, str(issued.get("certificate")))
+        store_certificate(installation, str(issued.get("certificate")))
     system = {
         "name": f"medmost {mnemonic}",
         "certificate": installation.secret(CERTIFICATE),
@@ -156,7 +156,9 @@ def _is_registered_secret(secret: str, entries: Any) -> bool:
 
 
 def _organization(installation: Installation) -> Body:
-    return {field: installation.value(KEPT, "organization", field) for field in ("name", "ogrn", "inn")}
+    return {
+        field: installation.value(ACCESS_FILE, "organization", field) for field in ("name", "ogrn", "inn")
+    }
 
 
 def _registration_error(ru: str, en: str) -> Fatal:

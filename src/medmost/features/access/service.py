@@ -21,8 +21,8 @@ from medmost.features.access.certificate_request import (
     same_key,
     subject_ogrn,
 )
-from medmost.features.access.config_editor import KEPT, Installation
-from medmost.features.access.forms import write_papers
+from medmost.features.access.config_editor import ACCESS_FILE, Installation
+from medmost.features.access.forms import write_information_sheets
 from medmost.features.access.steps import AccessStep, steps
 from medmost.systems.signing.signer import ECDSA_WARNING_EN, ECDSA_WARNING_RU, new_webhook_secret
 
@@ -42,7 +42,7 @@ _SETTINGS: Final = (
 _ORGANIZATION: Final = ("name", "ogrn", "inn")
 
 
-class Standing(msgspec.Struct, frozen=True, kw_only=True):
+class RegistrationStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The registration status: all steps in order, and warnings (Russian, English) to display in red."""
 
     steps: list[AccessStep]
@@ -53,15 +53,15 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
         return all(step.done for step in self.steps if step.required)
 
 
-def standing(installation: Installation) -> Standing:
+def standing(installation: Installation) -> RegistrationStatus:
     """Return the registration status without modifying anything."""
     warnings = []
     if installation.value("systems.toml", "gosuslugi", "signer") == "ecdsa":
         warnings.append((ECDSA_WARNING_RU, ECDSA_WARNING_EN))
-    return Standing(steps=steps(installation), warnings=warnings)
+    return RegistrationStatus(steps=steps(installation), warnings=warnings)
 
 
-def fill(installation: Installation, answers: Mapping[str, str]) -> Standing:
+def apply_answers(installation: Installation, answers: Mapping[str, str]) -> RegistrationStatus:
     """Store validated values and generate the files that need no further input.
 
     These are the signing key, the certificate request, the webhook secrets and the information sheets.
@@ -72,7 +72,7 @@ def fill(installation: Installation, answers: Mapping[str, str]) -> Standing:
     """
     for field in _ORGANIZATION:
         if value := answers.get(f"organization.{field}"):
-            installation.put(KEPT, "organization", field, value)
+            installation.put(ACCESS_FILE, "organization", field, value)
     for key in _SETTINGS:
         if value := answers.get(key):
             section, _, name = key.partition(".")
@@ -92,18 +92,18 @@ def fill(installation: Installation, answers: Mapping[str, str]) -> Standing:
             installation.put_secret(f"{side}.webhook", new_webhook_secret())
     _ensure_key_and_request(installation, signer_is_explicit="gosuslugi.signer" in answers)
     if value := answers.get("gosuslugi.certificate"):
-        take_certificate(installation, value)
-    write_papers(installation)
+        store_certificate(installation, value)
+    write_information_sheets(installation)
     return standing(installation)
 
 
-def take_certificate(installation: Installation, pem: str) -> None:
+def store_certificate(installation: Installation, pem: str) -> None:
     """Store the certificate issued by the certificate authority.
 
     Raises:
         Fatal: MM-ACC-CERTIFICATE if it belongs to a different key or organization.
     """
-    expected_ogrn = installation.value(KEPT, "organization", "ogrn")
+    expected_ogrn = installation.value(ACCESS_FILE, "organization", "ogrn")
     if expected_ogrn and subject_ogrn(pem) != expected_ogrn:
         raise Fatal(
             "MM-ACC-CERTIFICATE",
@@ -137,7 +137,7 @@ def _set_environment(installation: Installation, requested: str | None) -> None:
 
 def _ensure_key_and_request(installation: Installation, *, signer_is_explicit: bool) -> None:
     """Create the key and certificate request if the organization is known. Never replace an existing key."""
-    organization = {field: installation.value(KEPT, "organization", field) for field in _ORGANIZATION}
+    organization = {field: installation.value(ACCESS_FILE, "organization", field) for field in _ORGANIZATION}
     signer = installation.value("systems.toml", "gosuslugi", "signer") or "openssl-gost"
     if signer == "command" or not all(organization.values()):
         return
@@ -155,8 +155,8 @@ def _ensure_key_and_request(installation: Installation, *, signer_is_explicit: b
         installation.put_secret(KEY, key_pem)
     system = installation.value("systems.toml", "gosuslugi", "client")
     subject = {**organization, "system": system}
-    if installation.value(KEPT, "request", "named") != msgspec.json.encode(
+    if installation.value(ACCESS_FILE, "request", "named") != msgspec.json.encode(
         subject
     ).decode() or not installation.paper(REQUEST):
-        installation.put_paper(REQUEST, certificate_request(installation.secret(KEY), signer, **subject))
-        installation.put(KEPT, "request", "named", msgspec.json.encode(subject).decode())
+        installation.write_document(REQUEST, certificate_request(installation.secret(KEY), signer, **subject))
+        installation.put(ACCESS_FILE, "request", "named", msgspec.json.encode(subject).decode())

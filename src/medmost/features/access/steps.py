@@ -6,11 +6,11 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from medmost.config.custom_system import needed_settings
+from medmost.config.custom_system import required_settings
 from medmost.config.system_files import systems_in
 from medmost.domain.record import Side
-from medmost.features.access.config_editor import KEPT, Installation
-from medmost.i18n.system_titles import titled
+from medmost.features.access.config_editor import ACCESS_FILE, Installation
+from medmost.i18n.system_titles import apply_system_titles
 
 
 class AccessStep(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,7 +49,9 @@ def steps(installation: Installation) -> list[AccessStep]:
 
 
 def _signature_steps(installation: Installation) -> list[AccessStep]:
-    organization = [installation.value(KEPT, "organization", field) for field in ("name", "ogrn", "inn")]
+    organization = [
+        installation.value(ACCESS_FILE, "organization", field) for field in ("name", "ogrn", "inn")
+    ]
     external_signer = installation.value("systems.toml", "gosuslugi", "signer") == "command"
     has_key = external_signer or bool(installation.secret("gosuslugi.key.pem"))
     has_request = external_signer or bool(installation.paper("gosuslugi.request.pem"))
@@ -136,7 +138,7 @@ def _gosuslugi_steps(installation: Installation) -> list[AccessStep]:
 def _emias_steps(installation: Installation) -> list[AccessStep]:
     address = installation.value("systems.toml", "emias", "base_url")
     client = installation.value("systems.toml", "emias", "client_id")
-    needed = needed_settings(systems_in(installation.folder)[Side.EMIAS])
+    needed = required_settings(systems_in(installation.folder)[Side.EMIAS])
     steps = [
         _step(
             "EMIAS-ADDRESS",
@@ -207,5 +209,5 @@ def _is_real_address(address: str) -> bool:
 
 
 def _step(code: str, done: bool, ru: str, en: str, todo_ru: str, todo_en: str, *asks: str) -> AccessStep:
-    ru, en, todo_ru, todo_en = map(titled, (ru, en, todo_ru, todo_en))
+    ru, en, todo_ru, todo_en = map(apply_system_titles, (ru, en, todo_ru, todo_en))
     return AccessStep(code=code, done=done, ru=ru, en=en, todo_ru=todo_ru, todo_en=todo_en, asks=asks)

@@ -15,16 +15,16 @@ from medmost.features.assignments import store as assignments
 from medmost.features.assignments.schemas import Assignment, LeaveRecord, LetGo, ListAssignments, TakeRecord
 from medmost.operations.base import Act
 from medmost.store.records import pairs
-from medmost.store.transaction import Transaction, alone
+from medmost.store.transaction import Transaction, lock_exclusive
 
-LASTS: Final = 3600.0
+ASSIGNMENT_SECONDS: Final = 3600.0
 """The number of seconds after which an assignment expires, unless a decision ends it earlier."""
 
 
 async def list_assignments(app: App, _: ListAssignments) -> list[Assignment]:
     """Return the assignments that have not expired."""
     now = app.context.clock.now()
-    rows = await app.database.read(lambda tx: assignments.in_force(tx, now))
+    rows = await app.database.read(lambda tx: assignments.list_active(tx, now))
     return [Assignment(*row) for row in rows]
 
 
@@ -35,13 +35,13 @@ async def take_record(app: App, request: TakeRecord) -> Assignment:
         Fatal: MM-CLI-NOPAIR if there is no such open pair. MM-RECORD-TAKEN if another user has the record.
     """
     now = app.context.clock.now()
-    assignment = assignments.Assignment(request.pair, request.actor, now, now + LASTS)
+    assignment = assignments.Assignment(request.pair, request.actor, now, now + ASSIGNMENT_SECONDS)
 
     def write(tx: Transaction) -> None:
         if pairs.still_open(tx, request.pair) is None:
             raise Fatal("MM-CLI-NOPAIR", f"Пары {request.pair} нет", f"there is no pair {request.pair}")
-        alone(tx)  # two users may submit at the same time
-        current = assignments.of_pair(tx, request.pair, now)
+        lock_exclusive(tx)  # two users may submit at the same time
+        current = assignments.get_for_pair(tx, request.pair, now)
         if current is not None and current.person not in (request.actor, request.instead_of):
             raise _already_assigned_error(current)
         assignments.save(tx, assignment)
@@ -54,7 +54,7 @@ async def leave_record(app: App, request: LeaveRecord) -> LetGo:
     """Unassign a record. Do nothing if it is assigned to another user."""
 
     def write(tx: Transaction) -> None:
-        current = assignments.of_pair(tx, request.pair, app.context.clock.now())
+        current = assignments.get_for_pair(tx, request.pair, app.context.clock.now())
         if current is not None and current.person == request.actor:
             assignments.end(tx, [request.pair])
 
@@ -62,7 +62,7 @@ async def leave_record(app: App, request: LeaveRecord) -> LetGo:
     return LetGo(request.pair)
 
 
-def check_free(tx: Transaction, app: App, pair: int, request: Act[Any]) -> None:
+def check_not_assigned_to_other(tx: Transaction, app: App, pair: int, request: Act[Any]) -> None:
     """Reject a console request if the record is assigned to another user.
 
     Raises:
@@ -70,7 +70,7 @@ def check_free(tx: Transaction, app: App, pair: int, request: Act[Any]) -> None:
     """
     if request.alone:
         return
-    current = assignments.of_pair(tx, pair, app.context.clock.now())
+    current = assignments.get_for_pair(tx, pair, app.context.clock.now())
     if current is not None and current.person != request.actor:
         raise _already_assigned_error(current)
 

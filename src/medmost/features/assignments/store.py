@@ -17,13 +17,13 @@ class Assignment(NamedTuple):
     until: float
 
 
-def in_force(tx: Transaction, now: float) -> list[Assignment]:
+def list_active(tx: Transaction, now: float) -> list[Assignment]:
     """Return all current assignments. There is no limit, because assignments expire after an hour."""
     query = "SELECT pair, person, since, until FROM assignment WHERE until > ? ORDER BY since, pair"
     return [Assignment(*row) for row in tx.execute(query, (now,))]
 
 
-def of_pair(tx: Transaction, pair: int, now: float) -> Assignment | None:
+def get_for_pair(tx: Transaction, pair: int, now: float) -> Assignment | None:
     """Return the current assignment of a pair, or None if it is unassigned."""
     query = "SELECT pair, person, since, until FROM assignment WHERE pair = ? AND until > ?"
     row = tx.execute(query, (pair, now)).fetchone()

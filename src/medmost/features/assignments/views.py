@@ -11,24 +11,26 @@ from medmost.auth.roles import Right
 from medmost.domain.errors import MedmostError
 from medmost.features.assignments.schemas import LeaveRecord, TakeRecord
 from medmost.features.common.views import assignments_of
-from medmost.web.guards import Asked
-from medmost.web.params import Id, Ports, by_row
+from medmost.web.guards import WebRequest
+from medmost.web.params import Id, Ports, is_htmx_request
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 JUDGE: Final = {"right": Right.JUDGE}
 
 
 async def _render_badge(
-    request: Asked, ports: ConsolePorts, pair: int, error: MedmostError | None = None
+    request: WebRequest, ports: ConsolePorts, pair: int, error: MedmostError | None = None
 ) -> Response[str] | Redirect:
-    if not by_row(request):
+    if not is_htmx_request(request):
         return Redirect(f"/pairs/{pair}", status_code=303)
-    return screen(request, "assignment.html", pair=pair, hands=await assignments_of(ports), trouble=error)
+    return render_screen(
+        request, "assignment.html", pair=pair, hands=await assignments_of(ports), trouble=error
+    )
 
 
 @post("/pairs/{pair:int}/take", include_in_schema=False, opt=JUDGE, status_code=200)
-async def take(request: Asked, ports: Ports, pair: Id) -> Response[str] | Redirect:
+async def take(request: WebRequest, ports: Ports, pair: Id) -> Response[str] | Redirect:
     """Assign a record to the current user, replacing the assignee that the page displayed, if any."""
     instead_of = str((await request.form()).get("instead_of", ""))
     try:
@@ -39,7 +41,7 @@ async def take(request: Asked, ports: Ports, pair: Id) -> Response[str] | Redire
 
 
 @post("/pairs/{pair:int}/leave", include_in_schema=False, opt=JUDGE, status_code=200)
-async def leave(request: Asked, ports: Ports, pair: Id) -> Response[str] | Redirect:
+async def leave(request: WebRequest, ports: Ports, pair: Id) -> Response[str] | Redirect:
     """Unassign a record from the current user."""
     await ports.run(LeaveRecord(pair=pair))
     return await _render_badge(request, ports, pair)

@@ -22,7 +22,7 @@ from medmost.domain.record import Fields, Side
 from medmost.domain.states import Presence
 from medmost.features.booking.citizen_visits import VISIT, CitizenVisits
 from medmost.features.booking.directory import Directory
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store import settings
 from medmost.store.channels import availability, bookings
 from medmost.store.channels.bookings import Act, CallOutcome
@@ -44,21 +44,21 @@ from medmost.systems.soap.envelope import IncomingCall
 
 log = structlog.get_logger()
 G, E = Side.GOSUSLUGI, Side.EMIAS
-LOST_AFTER: Final = 5.0
+LOST_AFTER_SECONDS: Final = 5.0
 """Seconds after a call's deadline before its process is presumed dead if there is still no outcome."""
-WRITING: Final = 1 / 16
+COMMIT_TIME_FRACTION: Final = 1 / 16
 """The fraction of the remaining response time that is reserved for storing the outcome."""
-LOOK_AGAIN: Final = 0.1
+OUTCOME_POLL_SECONDS: Final = 0.1
 """Seconds between polls for the outcome of a call that another process is handling."""
 NOT_CONFIRMED: Final = "Запись не подтверждена"
 BY_PATIENT: Final = "Отменена пациентом"
-Answer = Literal["done", "slot_taken", "time_passed", "refused", "not_cancelled", "later", "not_found"]
+ReplyCode = Literal["done", "slot_taken", "time_passed", "refused", "not_cancelled", "later", "not_found"]
 
 
 class Reply(msgspec.Struct, frozen=True):
     """The result to report to the hub, and the booking ID that the hub uses."""
 
-    answer: Answer
+    answer: ReplyCode
     booking: str = ""
 
 
@@ -94,7 +94,7 @@ class Bookings:
         database: Database,
         directory: Directory,
         deliverer: Deliverer,
-        bell: Doorbell,
+        bell: Wakeup,
         basis: str = "",
     ) -> None:
         self._context, self._database, self._directory = context, database, directory
@@ -187,7 +187,7 @@ class Bookings:
             return Reply("not_found")
         if not self._directory.may_serve(tx, row):
             return Reply("later")
-        if (call := bookings.under_way(tx, row.pair.id)) is not None:
+        if (call := bookings.call_in_progress(tx, row.pair.id)) is not None:
             if call.act != "cancel":
                 return Reply("later")
             bookings.join(tx, call.id)
@@ -201,7 +201,7 @@ class Bookings:
         """Record the call and claim its delivery, so that the request is committed before it is sent."""
         now, monotonic_now = self._context.clock.now(), time.monotonic()
         received_at, deadline = now - (monotonic_now - hub.since), now + (hub.until - monotonic_now)
-        id_ = bookings.begin(tx, pair, act, received_at, deadline + LOST_AFTER)
+        id_ = bookings.start_call(tx, pair, act, received_at, deadline + LOST_AFTER_SECONDS)
         entry = {"act": f"booking.{act}", "basis": self._basis} if self._basis else {"act": f"booking.{act}"}
         journal.append(tx, self._context.writer, now, entry, [pair])
 
@@ -229,7 +229,7 @@ class Bookings:
                 or (visit.now or {}).get("status") != "booked"
             ):
                 continue
-            if (call := bookings.under_way(tx, row.pair.id)) is not None:
+            if (call := bookings.call_in_progress(tx, row.pair.id)) is not None:
                 if call.act != "book":
                     return Reply("later")
                 bookings.join(tx, call.id)
@@ -274,7 +274,7 @@ class Bookings:
                 outcome = await self._database.read(lambda tx: bookings.outcome_of(tx, call.id))
                 if outcome is not None:
                     return outcome
-                await asyncio.wait({disconnected}, timeout=LOOK_AGAIN)
+                await asyncio.wait({disconnected}, timeout=OUTCOME_POLL_SECONDS)
             return None
         finally:
             disconnected.cancel()
@@ -299,7 +299,7 @@ class Bookings:
         A response is accepted as long as there is enough time left to store it. After that, a request that
         has not been sent is dropped, and a request in flight releases its send slot.
         """
-        reserve_seconds = WRITING * max(0.0, until - time.monotonic())
+        reserve_seconds = COMMIT_TIME_FRACTION * max(0.0, until - time.monotonic())
         send_task, result, outcome = None, None, None
         try:
             if call.request is not None:

@@ -11,15 +11,15 @@ from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Fields, Observation, Side
 from medmost.features.booking.codes import Codes
 from medmost.systems.contract import Accepted, Cursor, Page, Write
-from medmost.systems.error_mapping import moved_on
+from medmost.systems.error_mapping import stale_error
 from medmost.systems.soap.client import SoapClient
-from medmost.systems.soap.envelope import Message, Templates, enveloped
+from medmost.systems.soap.envelope import Message, Templates, build_envelope
 
 G = Side.GOSUSLUGI
 UPDATE: Final = "UpdateAppointmentStatus"
 
 
-class Held(Protocol):
+class LocalRecordSource(Protocol):
     """The locally stored Gosuslugi records. The hub itself cannot be queried."""
 
     async def read(self, kind: str, ref: str) -> Observation | None: ...
@@ -39,7 +39,7 @@ class Hub:
             return
         code = self._codes.statuses[status]
         body = self._templates.fill("fer-update", booking=booking, status=code, comment=comment)
-        response = await self._client.call(enveloped(str(body)), UPDATE)
+        response = await self._client.call(build_envelope(str(body)), UPDATE)
         if error := _error_in(response):
             raise error
 
@@ -68,7 +68,11 @@ class FerChannel:
     """
 
     def __init__(
-        self, held: Held, hub: Hub, fields_of: Callable[[str, Doc], Fields], now: Callable[[], float]
+        self,
+        held: LocalRecordSource,
+        hub: Hub,
+        fields_of: Callable[[str, Doc], Fields],
+        now: Callable[[], float],
     ) -> None:
         self._local, self._hub, self._fields_of, self._now = held, hub, fields_of, now
 
@@ -118,7 +122,7 @@ class FerChannel:
         """Raise Stale if the citizen has changed the visit since `version`."""
         current = await self._local.read(kind, ref)
         if current is not None and current.version != version:
-            raise moved_on(G)
+            raise stale_error(G)
 
     def _next_observation(self, kind: str, ref: str, version: int, doc: Doc | None) -> Observation:
         return Observation(

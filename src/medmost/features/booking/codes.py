@@ -25,7 +25,7 @@ Reason = Literal[
 STATUSES: Final = ("booked", "arrived", "fulfilled", "noshow", "cancelled", "rejected")
 
 
-class Refusal(msgspec.Struct, frozen=True):
+class HubError(msgspec.Struct, frozen=True):
     """An error in the hub's format. `text` is displayed to the citizen."""
 
     code: str
@@ -36,8 +36,8 @@ class Codes(msgspec.Struct, frozen=True):
     """The code tables. `booking_statuses` has the `Status` of a rejected booking or cancellation."""
 
     statuses: dict[str, str]
-    refusals: dict[str, Refusal]
-    booking_statuses: dict[str, Refusal]
+    refusals: dict[str, HubError]
+    booking_statuses: dict[str, HubError]
 
 
 def load_codes(own: Path | None = None) -> Codes:
@@ -59,6 +59,6 @@ def load_codes(own: Path | None = None) -> Codes:
     booking_statuses = refusals | read_codes("fer-booking-status.csv", columns, own, error_code)
     return Codes(
         {status: code for status, (code,) in statuses.items()},
-        {reason: Refusal(*row) for reason, row in refusals.items()},
-        {reason: Refusal(*row) for reason, row in booking_statuses.items()},
+        {reason: HubError(*row) for reason, row in refusals.items()},
+        {reason: HubError(*row) for reason, row in booking_statuses.items()},
     )

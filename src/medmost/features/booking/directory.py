@@ -29,14 +29,14 @@ from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.systems.soap.envelope import OURS
+from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
 
 FIRST_DAY: Final = date(1970, 1, 1)
-KEPT: Final = 20_000
+MAX_CACHED_ROWS: Final = 20_000
 """The cache size limit for decrypted schedules and organizations. An entry is reloaded when it changes."""
 
 
-class Asked(msgspec.Struct, frozen=True, kw_only=True):
+class PatientIdentity(msgspec.Struct, frozen=True, kw_only=True):
     """The patient's identity as the hub sent it. Omitted values are empty strings."""
 
     policy_number: str = ""
@@ -71,7 +71,7 @@ class Doctor(msgspec.Struct, frozen=True, kw_only=True):
     days: tuple[date, ...] = ()
 
 
-class FreeTime(msgspec.Struct, frozen=True):
+class FreeSlot(msgspec.Struct, frozen=True):
     id: str
     at: str
     room: str
@@ -91,7 +91,7 @@ class Directory:
         self._row_cache: dict[int, PairRow] = {}
 
     # ------------------------------------------------------------ patients
-    def patient(self, tx: Transaction, question: Asked) -> PairRow | None:
+    def patient(self, tx: Transaction, question: PatientIdentity) -> PairRow | None:
         """Find a patient's policy by policy number or, if none is given, by SNILS.
 
         Return None unless the birth date and all given names match. The hub sends requests on behalf of
@@ -105,7 +105,7 @@ class Directory:
         matches.sort(key=lambda row: (identifying_fields(row.pair) or {}).get("status") != "active")
         return matches[0] if matches else None
 
-    def _policies(self, tx: Transaction, identity: Asked) -> list[PairRow]:
+    def _policies(self, tx: Transaction, identity: PatientIdentity) -> list[PairRow]:
         kind, cipher = self._context.kind("policy"), self._context.cipher
         if identity.policy_number:
             number = parse.policy_number(identity.policy_number) or identity.policy_number.strip()
@@ -129,7 +129,7 @@ class Directory:
         """Return the organizations with open schedules for `posts`, the patient's own clinic first."""
         oids = self._clinics(tx, posts)
         organizations = []
-        for fields in self._load_fields(tx, availability.named(tx, "organization", oids)).values():
+        for fields in self._load_fields(tx, availability.by_names(tx, "organization", oids)).values():
             name = str(fields["short_name"] or fields["full_name"])
             organizations.append(
                 Organization(
@@ -174,7 +174,7 @@ class Directory:
 
     def times(
         self, tx: Transaction, oid: str, snils: str, posts: Iterable[str], span: Span
-    ) -> list[FreeTime]:
+    ) -> list[FreeSlot]:
         """Return a doctor's free slots in an organization, or in all organizations if `oid` is empty."""
         posts = list(posts)
         clinics = [oid] if oid else sorted(self._clinics(tx, posts))
@@ -187,18 +187,18 @@ class Directory:
         ]
         return self._free_slots(tx, matching, fields_by_pair, span)
 
-    def times_of(self, tx: Transaction, schedules: Iterable[str], span: Span) -> list[FreeTime]:
+    def times_of(self, tx: Transaction, schedules: Iterable[str], span: Span) -> list[FreeSlot]:
         """Return the free slots of the schedules with these IDs."""
-        offers = availability.named(tx, "schedule", schedules)
+        offers = availability.by_names(tx, "schedule", schedules)
         return self._free_slots(tx, offers, self._load_fields(tx, offers), span)
 
     def _free_slots(
         self, tx: Transaction, schedules: Sequence[Offer], fields_by_pair: Mapping[int, Fields], span: Span
-    ) -> list[FreeTime]:
+    ) -> list[FreeSlot]:
         slots = [
             (
                 at,
-                FreeTime(
+                FreeSlot(
                     slot_id(offer.name, at), moscow_time(at), str(fields_by_pair[offer.pair]["room"] or "")
                 ),
             )
@@ -212,7 +212,9 @@ class Directory:
     def schedule(self, tx: Transaction, name: str) -> Fields | None:
         """Return an open schedule by ID, or None if patients cannot book it."""
         bookable = [
-            offer for offer in availability.named(tx, "schedule", [name]) if offer.speciality in self._posts
+            offer
+            for offer in availability.by_names(tx, "schedule", [name])
+            if offer.speciality in self._posts
         ]
         return next(iter(self._load_fields(tx, bookable).values()), None)
 
@@ -257,7 +259,7 @@ class Directory:
 
     def _load_fields(self, tx: Transaction, offers: Sequence[Offer]) -> dict[int, Fields]:
         """Return the current EMIAS fields of these records by pair ID."""
-        if len(self._row_cache) > KEPT:
+        if len(self._row_cache) > MAX_CACHED_ROWS:
             self._row_cache = {}
         rows = pairs.query_by_ids(
             tx, self._context.cipher, [offer.pair for offer in offers], self._row_cache
@@ -274,7 +276,7 @@ class Directory:
 def load_posts(kinds: Path | None = None) -> Crosswalk:
     """Load the crosswalk of official positions. An installation's `post` crosswalk overrides the default."""
     custom = load_crosswalks(kinds) if kinds is not None and kinds.is_dir() else {}
-    return custom.get("post") or read_crosswalk(OURS / "post.csv")
+    return custom.get("post") or read_crosswalk(BUILTIN_TEMPLATES_DIR / "post.csv")
 
 
 def slot_id(schedule: str, at: int) -> str:
@@ -282,7 +284,7 @@ def slot_id(schedule: str, at: int) -> str:
     return f"{schedule}.{at}"
 
 
-def slot_of(name: str) -> tuple[str, int] | None:
+def parse_slot_id(name: str) -> tuple[str, int] | None:
     """Parse an ID from `slot_id` into a schedule ID and a Unix timestamp. Return None if it is invalid."""
     schedule, _, at = name.rpartition(".")
     return (schedule, int(at)) if schedule and at.isascii() and at.isdigit() and len(at) < 12 else None
@@ -293,7 +295,7 @@ def moscow_time(at: int) -> str:
     return datetime.fromtimestamp(at, UTC).astimezone(MOSCOW).isoformat()
 
 
-def _matches_identity(policy: Fields, identity: Asked) -> bool:
+def _matches_identity(policy: Fields, identity: PatientIdentity) -> bool:
     """Return whether the birth date and every name in the request match the policy."""
     if not identity.birth_date or policy.get("birth_date") != identity.birth_date[:10]:
         return False

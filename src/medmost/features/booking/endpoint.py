@@ -20,10 +20,10 @@ from medmost.domain.states import PairState
 from medmost.features.booking.book import Bookings, Reply
 from medmost.features.booking.citizen_visits import VISIT
 from medmost.features.booking.codes import Reason
-from medmost.features.booking.directory import Asked, Directory, Doctor, moscow_time, slot_of
+from medmost.features.booking.directory import Directory, Doctor, PatientIdentity, moscow_time, parse_slot_id
 from medmost.features.booking.periods import Span, span_of
-from medmost.features.booking.protocol import Dialect, Question
-from medmost.features.booking.proxied_calls import PassedCalls
+from medmost.features.booking.protocol import HubRequest, ResponseRenderer
+from medmost.features.booking.proxied_calls import ProxiedCallObserver
 from medmost.store.channels import bookings as calls
 from medmost.store.controls import stages
 from medmost.store.database import Database
@@ -36,18 +36,18 @@ from medmost.systems.settings import FerSettings
 from medmost.systems.soap.client import SoapClient
 from medmost.systems.soap.envelope import (
     CONTENT_TYPES,
-    Callers,
-    HttpAnswer,
     IncomingCall,
-    NoEnvelope,
+    InvalidEnvelope,
+    NetworkAllowlist,
+    SoapResponse,
     fault,
     read_message,
 )
 
 log = structlog.get_logger()
-DIALOGUE: Final = 15 * 60.0
+SESSION_TTL_SECONDS: Final = 15 * 60.0
 """Seconds that a session stays associated with its patient."""
-WAY: Final = 1 / 16
+NETWORK_TIME_FRACTION: Final = 1 / 16
 """The fraction of the response time that is reserved for network latency to the hub."""
 PATIENT: Final = {
     "policy_number": "OMS_Number",
@@ -59,7 +59,7 @@ PATIENT: Final = {
 }
 
 
-class Guesses(Protocol):
+class LookupThrottle(Protocol):
     """A throttle that prevents brute-force guessing of patient data."""
 
     async def admit(self, name: str, address: str) -> None:
@@ -83,7 +83,7 @@ class _Forward(Exception):  # control flow, not a failure
     """Raised to forward the request to the existing service."""
 
 
-class FerDoor:
+class FerEndpoint:
     """The `ErWebService` endpoint. `forward` is the client for the existing service, if there is one."""
 
     def __init__(
@@ -93,8 +93,8 @@ class FerDoor:
         settings: FerSettings,
         directory: Directory,
         bookings: Bookings,
-        dialect: Dialect,
-        guesses: Guesses,
+        dialect: ResponseRenderer,
+        guesses: LookupThrottle,
         forward: SoapClient | None = None,
     ) -> None:
         self._context, self._database, self._directory, self._bookings = (
@@ -104,13 +104,13 @@ class FerDoor:
             bookings,
         )
         self._dialect, self._throttle, self._forward = dialect, guesses, forward
-        self._observer = PassedCalls(context, database, directory)
+        self._observer = ProxiedCallObserver(context, database, directory)
         self._allowed_networks, self._timeout_seconds = (
-            Callers(settings.allow),
-            settings.answer_within * (1 - WAY),
+            NetworkAllowlist(settings.allow),
+            settings.answer_within * (1 - NETWORK_TIME_FRACTION),
         )
         self._tasks: set[asyncio.Task[tuple[Stage, bytes | None]]] = set()
-        self._methods: dict[str, Callable[[Question, IncomingCall, Stage], Awaitable[bytes]]] = {
+        self._methods: dict[str, Callable[[HubRequest, IncomingCall, Stage], Awaitable[bytes]]] = {
             "GetPatientInfo": self._patient,
             "GetMOInfoExtended": self._organizations,
             "GetServicePostSpecsInfo": self._posts,
@@ -122,7 +122,7 @@ class FerDoor:
             "CancelAppointment": self._cancel,
         }
 
-    async def __call__(self, call: IncomingCall) -> HttpAnswer:
+    async def __call__(self, call: IncomingCall) -> SoapResponse:
         """Handle a request and respond with HTTP 200 and a result code in the body.
 
         A request from a network that is not allowed gets 403, and a malformed request gets 400.
@@ -131,13 +131,13 @@ class FerDoor:
             log.warning(
                 "rejected a hub request from an address that is not allowed", setting="gosuslugi.fer.allow"
             )
-            return HttpAnswer(403, CONTENT_TYPES["1.1"], fault("this address is not allowed"))
+            return SoapResponse(403, CONTENT_TYPES["1.1"], fault("this address is not allowed"))
         if call.wsdl_for:
             return self._dialect.wsdl(call.wsdl_for)
         try:
-            request = Question(read_message(call.body, call.headers))
-        except NoEnvelope as error:
-            return HttpAnswer(400, CONTENT_TYPES["1.1"], fault(str(error)))
+            request = HubRequest(read_message(call.body, call.headers))
+        except InvalidEnvelope as error:
+            return SoapResponse(400, CONTENT_TYPES["1.1"], fault(str(error)))
         return await self._handle_with_deadline(request, call)
 
     async def close(self) -> None:
@@ -145,7 +145,7 @@ class FerDoor:
         while self._tasks:
             await asyncio.wait(self._tasks)
 
-    async def _handle_with_deadline(self, request: Question, call: IncomingCall) -> HttpAnswer:
+    async def _handle_with_deadline(self, request: HubRequest, call: IncomingCall) -> SoapResponse:
         """Respond as soon as the result is available, or with "later" when the deadline passes.
 
         A timeout is treated like a disconnect: the handler finishes in the background and its work is rolled
@@ -168,9 +168,9 @@ class FerDoor:
         else:
             log.warning("hub request timed out", method=request.method)
             body = self._dialect.refusal(request, "later")
-        return HttpAnswer(200, CONTENT_TYPES[request.message.version], body)
+        return SoapResponse(200, CONTENT_TYPES[request.message.version], body)
 
-    async def _dispatch(self, request: Question, call: IncomingCall) -> tuple[Stage, bytes | None]:
+    async def _dispatch(self, request: HubRequest, call: IncomingCall) -> tuple[Stage, bytes | None]:
         """Return the stage of visits and the response body (None if the request must be forwarded)."""
         stage = (await self._database.read(stages.stages))[VISIT].stage
         method = self._methods.get(request.method) if request.is_plain_visit else None
@@ -185,7 +185,7 @@ class FerDoor:
         except _Reject as rejection:
             return stage, self._dialect.refusal(request, rejection.reason)
 
-    async def _proxy(self, request: Question, call: IncomingCall, stage: Stage) -> HttpAnswer:
+    async def _proxy(self, request: HubRequest, call: IncomingCall, stage: Stage) -> SoapResponse:
         """Forward the request to the existing service and return its response unchanged.
 
         In stages that compare writes, the service's bookings are recorded for the comparison.
@@ -203,17 +203,17 @@ class FerDoor:
                 "cannot forward a hub request: the existing booking service is unavailable", code=error.code
             )
             if error.arrived:  # the booking may have succeeded, so a rejection could be wrong
-                return HttpAnswer(504, CONTENT_TYPES["1.1"], b"")
+                return SoapResponse(504, CONTENT_TYPES["1.1"], b"")
             version = request.message.version
-            return HttpAnswer(200, CONTENT_TYPES[version], self._dialect.refusal(request, "later"))
+            return SoapResponse(200, CONTENT_TYPES[version], self._dialect.refusal(request, "later"))
         if stage.compares:
             await self._observer.note(request, response, _patient_identity(request))
-        return HttpAnswer(
+        return SoapResponse(
             response.status, response.headers.get("Content-Type", CONTENT_TYPES["1.1"]), response.body
         )
 
     # ------------------------------------------------------------ queries
-    async def _patient(self, request: Question, call: IncomingCall, stage: Stage) -> bytes:
+    async def _patient(self, request: HubRequest, call: IncomingCall, stage: Stage) -> bytes:
         """Find the patient and start a session. During a rollout, this routes the entire session."""
         identity = _patient_identity(request)
         name = identity.policy_number or identity.snils
@@ -231,11 +231,11 @@ class FerDoor:
         now, session, policy = self._context.clock.now(), _digest(request.session), row.pair.id
         if request.session:
             await self._database.write(
-                lambda tx: calls.begin_dialogue(tx, session, policy, now, now + DIALOGUE)
+                lambda tx: calls.start_session(tx, session, policy, now, now + SESSION_TTL_SECONDS)
             )
         return self._dialect.answer(request, patient=policy)
 
-    async def _organizations(self, request: Question, _: IncomingCall, __: Stage) -> bytes:
+    async def _organizations(self, request: HubRequest, _: IncomingCall, __: Stage) -> bytes:
         policy = await self._session_policy(request)
         attached = str((identifying_fields(policy.pair) or {}).get("clinic_oid") or "")
         posts = request.all("Post_Id")
@@ -246,7 +246,7 @@ class FerDoor:
             raise _Reject("not_found")
         return self._dialect.answer(request, organizations=organizations)
 
-    async def _posts(self, request: Question, _: IncomingCall, __: Stage) -> bytes:
+    async def _posts(self, request: HubRequest, _: IncomingCall, __: Stage) -> bytes:
         await self._session_policy(request)
         clinic = request.text("MO_Id") or request.text("MO_OID")
         posts = await self._database.read(lambda tx: self._directory.posts(tx, clinic))
@@ -254,7 +254,7 @@ class FerDoor:
             raise _Reject("not_found")
         return self._dialect.answer(request, posts=posts)
 
-    async def _doctors(self, request: Question, _: IncomingCall, stage: Stage) -> bytes:
+    async def _doctors(self, request: HubRequest, _: IncomingCall, stage: Stage) -> bytes:
         await self._session_policy(request)
         # In protocol version 1, a position ID from `_posts` combines the organization and the position.
         spec_ids = [spec_id.rpartition("/") for spec_id in request.all("ServiceSpec_Id")]
@@ -278,7 +278,7 @@ class FerDoor:
             }
         return self._dialect.answer(request, doctors=doctors)
 
-    async def _times(self, request: Question, _: IncomingCall, stage: Stage) -> bytes:
+    async def _times(self, request: HubRequest, _: IncomingCall, stage: Stage) -> bytes:
         await self._session_policy(request)
         span = self._span(
             request.text("Start_Date_Range") or request.text("StartDateRange"),
@@ -304,8 +304,8 @@ class FerDoor:
         return self._dialect.answer(request, times=slots)
 
     # ------------------------------------------------------------ booking
-    async def _book(self, request: Question, call: IncomingCall, stage: Stage) -> bytes:
-        policy, slot = await self._session_policy(request), slot_of(request.text("Slot_Id"))
+    async def _book(self, request: HubRequest, call: IncomingCall, stage: Stage) -> bytes:
+        policy, slot = await self._session_policy(request), parse_slot_id(request.text("Slot_Id"))
         if not stage.share:
             raise _Reject("later")
         if slot is None:
@@ -318,7 +318,7 @@ class FerDoor:
         room = str(schedule["room"] or "")
         return self._render_reply(request, reply, request.text("Slot_Id"), moscow_time(slot[1]), room)
 
-    async def _cancel(self, request: Question, call: IncomingCall, stage: Stage) -> bytes:
+    async def _cancel(self, request: HubRequest, call: IncomingCall, stage: Stage) -> bytes:
         """Cancel a visit. The booking ID is sufficient because medmost disclosed it only to the hub."""
         booking = request.text("Book_Id_Mis")
         if self._forward is not None and not await self._database.read(
@@ -330,7 +330,7 @@ class FerDoor:
         return self._render_reply(request, await self._bookings.cancel(booking, call))
 
     def _render_reply(
-        self, request: Question, reply: Reply, slot: str = "", at: str = "", room: str = ""
+        self, request: HubRequest, reply: Reply, slot: str = "", at: str = "", room: str = ""
     ) -> bytes:
         if reply.answer != "done":
             raise _Reject(reply.answer)
@@ -345,7 +345,7 @@ class FerDoor:
         except ValueError:
             raise _Reject("unsupported") from None
 
-    async def _session_policy(self, request: Question) -> PairRow:
+    async def _session_policy(self, request: HubRequest) -> PairRow:
         """Return the policy of the request's session.
 
         During a rollout, an unknown session belongs to the existing service.
@@ -368,11 +368,13 @@ class FerDoor:
 
 def _booked_by_medmost(tx: Transaction, booking: str) -> bool:
     pair = refs.pair_id_for(tx, VISIT, "gosuslugi", booking)
-    return pair is not None and calls.is_ours(tx, pair)
+    return pair is not None and calls.is_booked_by_medmost(tx, pair)
 
 
-def _patient_identity(request: Question) -> Asked:
-    return Asked(**{name: request.text(f"Patient_Data/{element}") for name, element in PATIENT.items()})
+def _patient_identity(request: HubRequest) -> PatientIdentity:
+    return PatientIdentity(
+        **{name: request.text(f"Patient_Data/{element}") for name, element in PATIENT.items()}
+    )
 
 
 def _digest(session: str) -> bytes:

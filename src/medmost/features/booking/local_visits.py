@@ -16,7 +16,7 @@ G = Side.GOSUSLUGI
 PAGE = 500
 
 
-class HeldRecords:
+class LocalRecords:
     """A reader for the Gosuslugi side of stored pairs."""
 
     def __init__(self, database: Database, cipher: Cipher) -> None:

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.features.booking.codes import Codes, Reason
-from medmost.systems.soap.envelope import HttpAnswer, Message, Templates, enveloped
+from medmost.systems.soap.envelope import Message, SoapResponse, Templates, build_envelope
 
 VERSION_1: Final = "http://www.rt-eu.ru/med/er/"
 VERSION_2: Final = "http://www.rt-eu.ru/med/er/v2_0"
@@ -20,18 +20,18 @@ _DESCRIBED_METHODS: Final = (
     "GetScheduleInfo",
     *BOOKING_METHODS,
 )
-SHOWN: Final = 200
+MAX_METHOD_LENGTH: Final = 200
 """The maximum number of characters of a request's method name that a response may echo."""
 
 
-class Question(msgspec.Struct, frozen=True):
+class HubRequest(msgspec.Struct, frozen=True):
     """A request from the hub."""
 
     message: Message
 
     @property
     def method(self) -> str:
-        return self.message.name.removesuffix("Request")[:SHOWN]
+        return self.message.name.removesuffix("Request")[:MAX_METHOD_LENGTH]
 
     @property
     def session(self) -> str:
@@ -55,13 +55,13 @@ class Question(msgspec.Struct, frozen=True):
         return [text for name in names for text in self.message.all(name) if text]
 
 
-class Dialect:
+class ResponseRenderer:
     """A renderer that responds in the protocol version of the request."""
 
     def __init__(self, templates: Templates, codes: Codes) -> None:
         self._templates, self._codes = templates, codes
 
-    def answer(self, question: Question, **content: Any) -> bytes:
+    def answer(self, question: HubRequest, **content: Any) -> bytes:
         """Render a response. `content` is one of the payloads that the template supports, such as `times`."""
         message = question.message
         template = "fer-v1" if message.namespace == VERSION_1 else "fer-v2"
@@ -72,13 +72,13 @@ class Dialect:
             session=question.session,
             **content,
         )
-        return enveloped(str(body), message.version, relates_to=message.header("MessageID"))
+        return build_envelope(str(body), message.version, relates_to=message.header("MessageID"))
 
-    def refusal(self, question: Question, reason: Reason) -> bytes:
+    def refusal(self, question: HubRequest, reason: Reason) -> bytes:
         status = self._codes.booking_statuses[reason] if question.method in BOOKING_METHODS else None
         return self.answer(question, error=self._codes.refusals[reason], status=status)
 
-    def wsdl(self, address: str) -> HttpAnswer:
+    def wsdl(self, address: str) -> SoapResponse:
         """Return the WSDL of protocol version 2."""
         operations = [(method, f"{method}Request", f"{method}Response") for method in _DESCRIBED_METHODS]
         return self._templates.wsdl("ErWebService", VERSION_2, "fer-v2.xsd", operations, address)

@@ -13,8 +13,8 @@ import msgspec
 
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.booking.citizen_visits import VISIT, CitizenVisits
-from medmost.features.booking.directory import Asked, Directory
-from medmost.features.booking.protocol import Question
+from medmost.features.booking.directory import Directory, PatientIdentity
+from medmost.features.booking.protocol import HubRequest
 from medmost.store.channels import bookings
 from medmost.store.database import Database
 from medmost.store.records import refs
@@ -22,9 +22,9 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.http.transport import HttpResponse
-from medmost.systems.soap.envelope import Message, NoEnvelope, read_message, text_of
+from medmost.systems.soap.envelope import InvalidEnvelope, Message, read_message, text_of
 
-LIVES: Final = 15 * 60.0
+SESSION_TTL_SECONDS: Final = 15 * 60.0
 MOST: Final = 10_000
 
 
@@ -37,7 +37,7 @@ class _Session(msgspec.Struct):
     times: dict[str, tuple[str, str, int]] = {}
 
 
-class PassedCalls:
+class ProxiedCallObserver:
     """An observer of the other service's responses, which are returned to the hub unchanged."""
 
     def __init__(self, context: Context, database: Database, directory: Directory) -> None:
@@ -45,11 +45,11 @@ class PassedCalls:
         self._visits = CitizenVisits(context)
         self._sessions: dict[str, _Session] = {}
 
-    async def note(self, question: Question, response: HttpResponse, patient: Asked) -> None:
+    async def note(self, question: HubRequest, response: HttpResponse, patient: PatientIdentity) -> None:
         """Record a request and its response. Ignore messages that cannot be parsed."""
         try:
             message = read_message(response.body, response.headers)
-        except NoEnvelope:
+        except InvalidEnvelope:
             return
         session = self._sessions.get(question.session)
         if question.method == "GetPatientInfo" and message.all("Patient_Id"):
@@ -68,13 +68,13 @@ class PassedCalls:
         elif question.method == "CancelAppointment":
             await self._database.write(lambda tx: self._record_cancellation(tx, question.text("Book_Id_Mis")))
 
-    async def _start_session(self, session: str, patient: Asked) -> None:
+    async def _start_session(self, session: str, patient: PatientIdentity) -> None:
         now = self._context.clock.now()
         row = await self._database.read(lambda tx: self._directory.patient(tx, patient))
         if len(self._sessions) >= MOST:
             self._sessions = {key: state for key, state in self._sessions.items() if state.until > now}
         if row is not None and session:
-            self._sessions[session] = _Session(row.pair.id, now + LIVES)
+            self._sessions[session] = _Session(row.pair.id, now + SESSION_TTL_SECONDS)
 
     def _record_booking(self, tx: Transaction, policy: int, slot: tuple[str, str, int], booking: str) -> None:
         clinic, doctor, at = slot
@@ -87,11 +87,11 @@ class PassedCalls:
     def _record_cancellation(self, tx: Transaction, booking: str) -> None:
         pair = refs.pair_id_for(tx, VISIT, "gosuslugi", booking)
         row = None if pair is None else self._context.stored(tx, [pair]).get(pair)
-        if row is not None and not bookings.is_ours(tx, row.pair.id):
+        if row is not None and not bookings.is_booked_by_medmost(tx, row.pair.id):
             self._visits.change(tx, row, status="cancelled")
 
 
-def _parse_slots(question: Question, response: Message) -> dict[str, tuple[str, str, int]]:
+def _parse_slots(question: HubRequest, response: Message) -> dict[str, tuple[str, str, int]]:
     """Return the slots of one doctor from a response, by slot ID."""
     clinic, doctor, slots = question.text("MO_OID"), question.text("Specialist_SNILS"), {}
     for slot in response.element.iter("{*}Slots"):

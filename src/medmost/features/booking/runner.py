@@ -6,14 +6,14 @@ import asyncio
 import contextlib
 from typing import Final
 
-from medmost.app import TEMPLATES, App, soap_client
-from medmost.auth.throttle import Guesses
+from medmost.app import TEMPLATES_DIR, App, soap_client
+from medmost.auth.throttle import AttemptThrottle
 from medmost.domain.record import Side
 from medmost.features.booking.book import Bookings
 from medmost.features.booking.codes import load_codes
 from medmost.features.booking.directory import Directory, load_posts
-from medmost.features.booking.endpoint import FerDoor
-from medmost.features.booking.protocol import Dialect
+from medmost.features.booking.endpoint import FerEndpoint
+from medmost.features.booking.protocol import ResponseRenderer
 from medmost.systems.soap.envelope import Templates
 
 SWEEP_SECONDS: Final = 2.0
@@ -26,7 +26,7 @@ class Booking:
         """Create the components. Raise Fatal if a code table cannot be read."""
         self._app, self.settings = app, app.config.systems.gosuslugi.fer
         config_dir = app.config.folder
-        deliverer, templates_dir = app.engine.deliverers[Side.EMIAS], config_dir / TEMPLATES
+        deliverer, templates_dir = app.engine.deliverers[Side.EMIAS], config_dir / TEMPLATES_DIR
         self.directory = Directory(app.context, load_posts(config_dir / "kinds"))
         self.bookings = Bookings(
             app.context,
@@ -37,14 +37,14 @@ class Booking:
             basis=app.config.legal.booking_basis,
         )
         self._forward = soap_client(app.config, self.settings.forward) if self.settings.forward else None
-        self.door = FerDoor(
+        self.door = FerEndpoint(
             app.context,
             app.database,
             self.settings,
             self.directory,
             self.bookings,
-            Dialect(Templates(templates_dir), load_codes(templates_dir)),
-            Guesses(app.context.clock.now),
+            ResponseRenderer(Templates(templates_dir), load_codes(templates_dir)),
+            AttemptThrottle(app.context.clock.now),
             self._forward,
         )
 

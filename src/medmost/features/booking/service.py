@@ -26,7 +26,7 @@ async def show_bookings(app: App, request: ShowBookings) -> Bookings:
 
     def read(tx: Transaction) -> Bookings:
         counts = [BookingCount(*row) for row in bookings.counts(tx, since, until)]
-        called_off = bookings.called_off(tx, since, until)
+        called_off = bookings.count_rolled_back(tx, since, until)
         return Bookings(f"{day:%Y-%m-%d}", counts, called_off, directory.without_post(tx))
 
     return await app.database.read(read)

@@ -11,7 +11,7 @@ from msgspec import Meta, Struct, structs
 from medmost.features.brakes.schemas import BrakeReleased, ReleaseBrakes
 from medmost.operations.base import Short
 from medmost.web.params import Id, Ports
-from medmost.web.responses import described
+from medmost.web.responses import route_options
 
 
 class LetThrough(Struct, forbid_unknown_fields=True, kw_only=True):
@@ -22,7 +22,7 @@ class LetThrough(Struct, forbid_unknown_fields=True, kw_only=True):
     kind: Short | None = None
 
 
-@post("/api/v1/brakes/{id_:int}/release", status_code=200, **described(ReleaseBrakes, "work"))
+@post("/api/v1/brakes/{id_:int}/release", status_code=200, **route_options(ReleaseBrakes, "work"))
 async def release(ports: Ports, id_: Id, data: JSONBody[LetThrough | None] = None) -> BrakeReleased:
     """Release a brake. If deletions need approval by a second user, return the ID of the proposal."""
     return await ports.run(ReleaseBrakes([id_], **structs.asdict(data or LetThrough())))

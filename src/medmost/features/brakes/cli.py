@@ -12,9 +12,9 @@ from rich.text import Text
 from medmost.features.brakes.schemas import ListBrakes, ReleaseBrakes, ShowBrake
 from medmost.i18n.brakes import REASONS
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import in_words, named, table, words
+from medmost.terminal.formatting import display_name, table, terminal_name, translations
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, out, say, tell
+from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.terminal.results import OPERATIONS
 
 PAGE: Final = 100
@@ -27,7 +27,7 @@ app = typer.Typer()
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
     """Какие защитные остановки сработали и почему. 0 — никаких, 1 — есть."""
-    ask(config, ListBrakes(), json, show)
+    ask(config, ListBrakes(), json, print_brakes)
 
 
 @app.command("show")
@@ -38,7 +38,7 @@ def show_held(
     json: Json = False,
 ) -> None:
     """Что ждёт за защитной остановкой: запись за записью."""
-    ask(config, ShowBrake(id=id_, after=after, limit=PAGE, values=True), json, held)
+    ask(config, ShowBrake(id=id_, after=after, limit=PAGE, values=True), json, print_held_changes)
 
 
 @app.command("release")
@@ -52,55 +52,65 @@ def release(
 ) -> None:
     """Продолжить обмен: причина понята."""
     if reason is None and not json and sys.stdin.isatty() and sys.stdout.isatty():
-        reason = typer.prompt(say("Почему можно продолжить", "Why is it safe to resume"), default="")
+        reason = typer.prompt(localized("Почему можно продолжить", "Why is it safe to resume"), default="")
     request = ReleaseBrakes(ids=ids, reason=reason or "", only=only or [], kind=kind)
     act(config, request, json)
 
 
-def show(rows: list[dict[str, Any]]) -> None:
+def print_brakes(rows: list[dict[str, Any]]) -> None:
     """Print each active brake with its reason and the recommended action."""
     if not rows:
-        tell("Защитных остановок нет", "No safety stop is on")
+        print_localized("Защитных остановок нет", "No safety stop is on")
     for brake in rows:
         reason = REASONS[brake["code"]]
         scope = " ".join(
             map(
-                in_words,
-                filter(None, (brake["system"], brake["kind"] or say("все типы данных", "all data types"))),
+                terminal_name,
+                filter(
+                    None, (brake["system"], brake["kind"] or localized("все типы данных", "all data types"))
+                ),
             )
         )
         details = f"  {scope}  {brake['since']}  {brake['why']}"
         out.print(Text.assemble(f"{brake['id']}  ", (brake["code"], "red"), details))
-        out.print("   " + say(f"{reason.ru}. {reason.do_ru}", f"{reason.en}. {reason.do_en}"))
+        out.print("   " + localized(f"{reason.ru}. {reason.do_ru}", f"{reason.en}. {reason.do_en}"))
 
 
-def held(brake: dict[str, Any]) -> None:
+def print_held_changes(brake: dict[str, Any]) -> None:
     """Print the changes that a brake holds, and the command that releases one of them."""
-    show([brake])
+    print_brakes([brake])
     if not brake["rows"]:
-        tell("За ней ничего не ждёт", "Nothing waits behind it")
+        print_localized("За ней ничего не ждёт", "Nothing waits behind it")
         return
-    counts = ", ".join(f"{in_words(kind)} {count}" for kind, count in brake["count"].items())
-    tell(f"Ждёт: {counts}; удалений {brake['deletes']}", f"Waiting: {counts}; deletions {brake['deletes']}")
-    out.print(held_changes(brake["rows"]))
+    counts = ", ".join(f"{terminal_name(kind)} {count}" for kind, count in brake["count"].items())
+    print_localized(
+        f"Ждёт: {counts}; удалений {brake['deletes']}", f"Waiting: {counts}; deletions {brake['deletes']}"
+    )
+    out.print(held_changes_table(brake["rows"]))
     if brake["more"] is not None:
-        out.print(say("Дальше", "More") + f": medmost brakes show {brake['id']} --after {brake['more']}")
+        out.print(
+            localized("Дальше", "More") + f": medmost brakes show {brake['id']} --after {brake['more']}"
+        )
     command = f"medmost brakes release {brake['id']} --only {brake['rows'][0]['id']}"
-    out.print(say("Пропустить одно", "To let one through") + f": {command}")
+    out.print(localized("Пропустить одно", "To let one through") + f": {command}")
 
 
-def held_changes(rows: list[dict[str, Any]]) -> Table:
+def held_changes_table(rows: list[dict[str, Any]]) -> Table:
     """Return a table of the changes that a brake holds."""
-    labels = words()
+    labels = translations()
     change_table = table(
-        say("номер", "id"), labels["kind"], labels["record"], say("куда", "to"), labels["brake_does"]
+        localized("номер", "id"),
+        labels["kind"],
+        labels["record"],
+        localized("куда", "to"),
+        labels["brake_does"],
     )
     for row in rows:
-        operation = say(*OPERATIONS[row["does"]]) if row["does"] else "–"
+        operation = localized(*OPERATIONS[row["does"]]) if row["does"] else "–"
         fields = ", ".join(field["title"][lang()] for field in row.get("fields", []))
         released_label = f" ({labels['brake_let']})" if row["let_through"] else ""
         description = (f"{operation}: {fields}" if fields else operation) + released_label
         change_table.add_row(
-            row["id"], named(row["kind"]), row["key"] or "–", named(row["side"]), description
+            row["id"], display_name(row["kind"]), row["key"] or "–", display_name(row["side"]), description
         )
     return change_table

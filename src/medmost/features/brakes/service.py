@@ -27,7 +27,14 @@ from medmost.features.brakes.schemas import (
     ReleaseBrakes,
     ShowBrake,
 )
-from medmost.features.common.service import code_words, deliver, field_title, known_kinds, masked_key, note
+from medmost.features.common.service import (
+    append_journal_entry,
+    coded_value_labels,
+    deliver,
+    field_title,
+    masked_key,
+    resolve_kinds,
+)
 from medmost.features.status.collect import brakes_status
 from medmost.logging import mask
 from medmost.store.controls import brakes, bulk_proposals, held_changes
@@ -41,12 +48,12 @@ from medmost.store.transaction import Transaction
 from medmost.sync.engine import mapping_versions
 from medmost.sync.guards import brakes as brake_checks
 
-ACT: Final = "brakes.release"
+RELEASE_ACTION: Final = "brakes.release"
 """The action name of a proposal to release a brake."""
-MOST_NAMED: Final = 20_000
+MAX_PROPOSED_DELETIONS: Final = 20_000
 """The maximum number of deletions that a proposal lists individually."""
-REASON_LENGTH: Final = 500
-LONGEST_PAGE: Final = 500
+MAX_REASON_LENGTH: Final = 500
+MAX_PAGE_SIZE: Final = 500
 
 
 async def list_brakes(app: App, _: ListBrakes) -> list[Brake]:
@@ -60,13 +67,13 @@ async def show_brake(app: App, request: ShowBrake) -> HeldChanges:
     Raises:
         Fatal: MM-CLI-BRAKE if the brake is not active. MM-CLI-KIND if the kind is unknown.
     """
-    requested_kinds = known_kinds(app, request.kind or None)
+    requested_kinds = resolve_kinds(app, request.kind or None)
 
     def read(tx: Transaction) -> HeldChanges:
         (brake,) = _get_active(tx, [request.id])
         kinds = held_changes.kinds_of(brake, app.context.mappings)
         selected_kinds = [kind for kind in requested_kinds if kind in kinds]
-        size = max(1, min(request.limit, LONGEST_PAGE))
+        size = max(1, min(request.limit, MAX_PAGE_SIZE))
         held = held_changes.page(tx, selected_kinds, request.only, request.after or 0, size + 1)
         pair_ids = list(dict.fromkeys(delivery.pair for delivery in held))
         rows = pairs.by_ids(tx, app.context.cipher, pair_ids[:size])
@@ -110,7 +117,7 @@ def _held_fields(app: App, row: PairRow, side: Side, planned: PlannedWrite | Non
     if planned is None or planned.op != "put":
         return []
     kind, current_values = row.pair.kind, row.pair.side(side).now or {}
-    code_labels = code_words(app, kind)
+    code_labels = coded_value_labels(app, kind)
     return [
         HeldField(
             name=name,
@@ -130,7 +137,7 @@ async def release_brakes(app: App, request: ReleaseBrakes) -> BrakeReleased:
         Fatal: MM-CLI-BRAKE if a brake is not active or does not hold the requested changes. MM-CLI-KIND if
             the kind is unknown.
     """
-    known_kinds(app, request.kind or None)
+    resolve_kinds(app, request.kind or None)
     released = await app.database.write(lambda tx: _release_or_propose(tx, app, request))
     if released.proposal is None:
         await deliver(app)
@@ -195,7 +202,7 @@ def _deletions(
         deletions = held_changes.among(tx, kinds, _pair_ids(request.only), "deletes")
         return {id_: kind for id_, kind in deletions.items() if id_ in request.only}
     kinds = [request.kind] if request.kind else _kinds_held(app, active)
-    return held_changes.all_ids(tx, kinds, "deletes", MOST_NAMED)
+    return held_changes.all_ids(tx, kinds, "deletes", MAX_PROPOSED_DELETIONS)
 
 
 def _kinds_held(app: App, active: Collection[StoredBrake]) -> list[str]:
@@ -205,7 +212,7 @@ def _kinds_held(app: App, active: Collection[StoredBrake]) -> list[str]:
 def _release(
     tx: Transaction, app: App, active: list[StoredBrake], request: ReleaseBrakes, *, deletes: bool
 ) -> BrakeReleased:
-    reason = mask(request.reason.strip()[:REASON_LENGTH])
+    reason = mask(request.reason.strip()[:MAX_REASON_LENGTH])
     if not request.only and (not request.kind or active[0].kind == request.kind):
         remapped_kinds = [brake.kind for brake in active if brake.code == mapping_versions.CODE]
         mapping_versions.approve(tx, app.context, remapped_kinds, request.actor)
@@ -215,8 +222,8 @@ def _release(
     entry: dict[str, Any] = {"act": "brakes.let", "code": brake.code, "system": brake.system}
     entry |= {"actor": request.actor} | ({"reason": reason} if reason else {})
     if request.kind and not request.only:
-        brakes.open_kind(tx, brake, request.kind)
-        note(tx, app, entry | {"kind": request.kind})
+        brakes.exempt_kind(tx, brake, request.kind)
+        append_journal_entry(tx, app, entry | {"kind": request.kind})
         return BrakeReleased([], open_kind=request.kind)
     released_count = held_changes.let_through(tx, brake, request.only, deletes=deletes)
     journal.append(
@@ -232,11 +239,14 @@ def _release(
 # ---------------------------------------------------------------- approval by a second user
 def _propose(tx: Transaction, app: App, request: ReleaseBrakes, deletions: dict[str, str]) -> int:
     """Store the release as a proposal that lists the deletions for a second user, and return its ID."""
-    parameters: dict[str, Any] = {"ids": request.ids, "reason": mask(request.reason.strip()[:REASON_LENGTH])}
+    parameters: dict[str, Any] = {
+        "ids": request.ids,
+        "reason": mask(request.reason.strip()[:MAX_REASON_LENGTH]),
+    }
     parameters |= {"only": request.only} if request.only else {}
     parameters |= {"kind": request.kind} if request.kind else {}
     bulk = Bulk(
-        act=ACT,
+        act=RELEASE_ACTION,
         number=len(deletions),
         proposed_by=request.actor,
         proposed_at=app.context.clock.now(),
@@ -245,10 +255,16 @@ def _propose(tx: Transaction, app: App, request: ReleaseBrakes, deletions: dict[
         sums=dict(Counter(deletions.values())),
     )
     bulk.id = bulk_proposals.propose(tx, app.context.cipher, bulk)
-    note(
+    append_journal_entry(
         tx,
         app,
-        {"act": "bulk.propose", "actor": request.actor, "bulk": bulk.id, "does": ACT, "number": bulk.number},
+        {
+            "act": "bulk.propose",
+            "actor": request.actor,
+            "bulk": bulk.id,
+            "does": RELEASE_ACTION,
+            "number": bulk.number,
+        },
     )
     return bulk.id
 

@@ -12,18 +12,18 @@ from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.brakes.schemas import HeldChange, ListBrakes, ReleaseBrakes, ShowBrake
 from medmost.features.common.views import record_names
 from medmost.i18n.brakes import REASONS
-from medmost.i18n.formatting import in_words
+from medmost.i18n.formatting import format_value
 from medmost.web.filters import list_query
-from medmost.web.guards import Asked, page_language
-from medmost.web.params import Id, Ports, asker
+from medmost.web.guards import WebRequest, page_language
+from medmost.web.params import Id, Ports, current_user
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
-ONLY: Final = ("all", "deletes", "others")
+CHANGE_FILTERS: Final = ("all", "deletes", "others")
 
 
 @get("/brakes", include_in_schema=False, opt=STATE)
-async def brakes(request: Asked, ports: Ports) -> Response[str]:
+async def brakes(request: WebRequest, ports: Ports) -> Response[str]:
     """List the active brakes with the number of changes that each one holds."""
     rows = []
     for active in await ports.run(ListBrakes()):
@@ -31,16 +31,16 @@ async def brakes(request: Asked, ports: Ports) -> Response[str]:
             rows.append(await ports.run(ShowBrake(active.id, limit=1)))
         except MedmostError:  # the brake was released in the meantime
             continue
-    return screen(request, "brakes.html", rows=rows, reasons=REASONS)
+    return render_screen(request, "brakes.html", rows=rows, reasons=REASONS)
 
 
 async def _render_brake(
-    request: Asked, ports: ConsolePorts, id_: int, error: MedmostError | None = None
+    request: WebRequest, ports: ConsolePorts, id_: int, error: MedmostError | None = None
 ) -> Response[str]:
     """Render a brake with the changes that it holds and the affected patients."""
-    values, lang = asker(request).may(Right.VALUES), page_language(request)
+    values, lang = current_user(request).may(Right.VALUES), page_language(request)
     only = request.query_params.get("state", "")
-    query: dict[str, Any] = list_query(request) | {"state": only if only in ONLY else "all"}
+    query: dict[str, Any] = list_query(request) | {"state": only if only in CHANGE_FILTERS else "all"}
     details = await ports.run(
         ShowBrake(
             id_,
@@ -50,13 +50,13 @@ async def _render_brake(
             values=values,
         )
     )
-    return screen(
+    return render_screen(
         request,
         "brake.html",
         stop=details,
         asked=query,
         changes={row.id: _format_fields(row, lang) for row in details.rows} if values else {},
-        states=ONLY,
+        states=CHANGE_FILTERS,
         names=await record_names(request, ports, [row.pair for row in details.rows]),
         reasons=REASONS,
         trouble=error,
@@ -68,20 +68,20 @@ def _format_fields(row: HeldChange, lang: Any) -> list[tuple[str, str, str]]:
     return [
         (
             field.title[lang],
-            in_words(field.present, field.codes, lang),
-            in_words(field.next, field.codes, lang),
+            format_value(field.present, field.codes, lang),
+            format_value(field.next, field.codes, lang),
         )
         for field in row.fields or []
     ]
 
 
 @get("/brakes/{id_:int}", include_in_schema=False, opt=RECORDS)
-async def brake(request: Asked, ports: Ports, id_: Id) -> Response[str]:
+async def brake(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
     return await _render_brake(request, ports, id_)
 
 
 @post("/brakes/{id_:int}", include_in_schema=False, opt=WORK, status_code=200)
-async def release(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
+async def release(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Release all held changes, the selected changes or one kind. Deletions need a second user."""
     form = await request.form()
     scope, reason = str(form.get("scope", "all")), str(form.get("reason", "")).strip()

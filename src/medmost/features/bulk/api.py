@@ -9,23 +9,23 @@ from msgspec import structs
 
 from medmost.auth.roles import Right
 from medmost.features.bulk.schemas import Bulk, BulkPreview, ListBulks, ShowBulk
-from medmost.web.guards import Asked
-from medmost.web.params import After, Id, Ports, asker
-from medmost.web.responses import described
+from medmost.web.guards import WebRequest
+from medmost.web.params import After, Id, Ports, current_user
+from medmost.web.responses import route_options
 
 Shown = TypeVar("Shown", bound=Bulk)
 
 
-@get("/api/v1/bulk", **described(ListBulks, "bulk"))
-async def proposals(request: Asked, ports: Ports) -> list[Bulk]:
+@get("/api/v1/bulk", **route_options(ListBulks, "bulk"))
+async def proposals(request: WebRequest, ports: Ports) -> list[Bulk]:
     return [_redact(request, bulk) for bulk in await ports.run(ListBulks())]
 
 
-@get("/api/v1/bulk/{id_:int}", **described(ShowBulk, "bulk"))
-async def proposal(request: Asked, ports: Ports, id_: Id, after: After = None) -> BulkPreview:
+@get("/api/v1/bulk/{id_:int}", **route_options(ShowBulk, "bulk"))
+async def proposal(request: WebRequest, ports: Ports, id_: Id, after: After = None) -> BulkPreview:
     return _redact(request, await ports.run(ShowBulk(id_, after)))
 
 
-def _redact(request: Asked, bulk: Shown) -> Shown:
+def _redact(request: WebRequest, bulk: Shown) -> Shown:
     """Remove the decision and its reason unless the user may view values. They can contain personal data."""
-    return bulk if asker(request).may(Right.VALUES) else structs.replace(bulk, how={})
+    return bulk if current_user(request).may(Right.VALUES) else structs.replace(bulk, how={})

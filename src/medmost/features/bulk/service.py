@@ -27,12 +27,18 @@ from medmost.features.bulk.schemas import (
     UndoBulk,
     WithdrawBulk,
 )
-from medmost.features.common.service import deliver, field_title, known_kinds, narrowing, note
+from medmost.features.common.service import (
+    append_journal_entry,
+    build_record_filter,
+    deliver,
+    field_title,
+    resolve_kinds,
+)
 from medmost.features.conflicts import grouping
 from medmost.features.conflicts.restore import restore
 from medmost.features.conflicts.schemas import ResolveAlike, ResolveConflict, RestoreValue
 from medmost.features.conflicts.service import conflict_line, decide, undo, undo_until
-from medmost.features.dead_letters.service import end_waiting
+from medmost.features.dead_letters.service import retry_or_drop
 from medmost.features.pairs.schemas import FOR_A_PERSON, ReleasePair
 from medmost.features.pairs.service import pair_line, release_pair
 from medmost.operations.base import decode
@@ -41,15 +47,15 @@ from medmost.store.controls.bulk_proposals import Bulk as StoredBulk
 from medmost.store.records import conflicts, deliveries, pairs
 from medmost.store.transaction import Transaction
 
-ACTS: Final = ("conflicts.resolve", "dead.retry", "dead.drop", "pairs.release")
-BY_TWO: Final = ("conflicts.resolve", "dead.drop", brakes.ACT)
+ACTIONS: Final = ("conflicts.resolve", "dead.retry", "dead.drop", "pairs.release")
+TWO_USER_ACTIONS: Final = ("conflicts.resolve", "dead.drop", brakes.RELEASE_ACTION)
 """Actions that permanently discard a value or a record, so their author cannot approve them."""
 BY_ONE: Final = 100
 """The maximum number of similar conflicts that one user can resolve without approval."""
 MOST: Final = 5000
-AT_ONCE: Final = 50
+BATCH_SIZE: Final = 50
 """The number of items per transaction. Synchronization can run between the transactions."""
-SHOWN: Final = 50
+PAGE_SIZE: Final = 50
 
 
 async def propose_bulk(app: App, request: ProposeBulk) -> BulkPreview:
@@ -65,15 +71,15 @@ async def propose_bulk(app: App, request: ProposeBulk) -> BulkPreview:
         for name in ("take", "leave", "value", "field", "reason")
         if (value := getattr(request, name))
     }
-    if action not in ACTS or (action == "conflicts.resolve") != (
+    if action not in ACTIONS or (action == "conflicts.resolve") != (
         len({"take", "leave", "value"} & set(parameters)) == 1
     ):
         raise Fatal(
             "MM-BULK-ACT",
-            f"Одним действием можно: {', '.join(ACTS)}; для противоречий нужен один ответ",
-            f"the bulk actions are {', '.join(ACTS)}; conflicts require exactly one decision",
+            f"Одним действием можно: {', '.join(ACTIONS)}; для противоречий нужен один ответ",
+            f"the bulk actions are {', '.join(ACTIONS)}; conflicts require exactly one decision",
         )
-    kinds = known_kinds(app, request.kind or None)
+    kinds = resolve_kinds(app, request.kind or None)
 
     def write(tx: Transaction) -> StoredBulk:
         eligible = _eligible_items(tx, app, request, kinds)
@@ -137,7 +143,7 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
             `brakes.check_proposal`.
     """
     bulk, actor = await _get_proposal(app, request.id), request.actor
-    if bulk.act in BY_TWO and actor == bulk.proposed_by:
+    if bulk.act in TWO_USER_ACTIONS and actor == bulk.proposed_by:
         raise Fatal(
             "MM-BULK-SAME",
             "Это решение на много записей: утвердить его должен другой человек",
@@ -151,7 +157,7 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
             "the decision was deleted together with the data of an erased patient: "
             "withdraw the proposal and create a new one",
         )
-    if bulk.act == brakes.ACT:
+    if bulk.act == brakes.RELEASE_ACTION:
         await app.database.read(lambda tx: brakes.check_proposal(tx, app, bulk))
     return await carry_out(app, bulk.id, actor, undo=request.undo)
 
@@ -165,7 +171,7 @@ async def carry_out(app: App, id_: int, actor: str, *, undo: bool = False) -> Bu
     bulk = await _get_proposal(app, id_)
     await _close_proposal(app, bulk, bulk_proposals.DONE, actor)
     done_count, skipped = 0, list[dict[str, Any]]()
-    batch_size = bulk.number if bulk.act == brakes.ACT else AT_ONCE
+    batch_size = bulk.number if bulk.act == brakes.RELEASE_ACTION else BATCH_SIZE
     undo = undo and bulk.act == "conflicts.resolve" and app.config.console.undo_seconds > 0
     for start in range(0, bulk.number, batch_size):
         batch = bulk.items[start : start + batch_size]
@@ -174,7 +180,7 @@ async def carry_out(app: App, id_: int, actor: str, *, undo: bool = False) -> Bu
     bulk.result = {"done": done_count, "skipped": skipped}
     if undo:
         bulk.result["until"] = app.context.clock.now() + app.config.console.undo_seconds
-    await app.database.write(lambda tx: bulk_proposals.tell(tx, app.context.cipher, bulk))
+    await app.database.write(lambda tx: bulk_proposals.update_body(tx, app.context.cipher, bulk))
     if undo:
         app.bell.ring("deliver.gosuslugi", "deliver.emias")
     else:
@@ -199,7 +205,7 @@ async def resolve_alike(app: App, request: ResolveAlike) -> Bulk:
                 f"Открытого противоречия {request.id} нет",
                 f"there is no open conflict {request.id}",
             )
-        groups = grouping.alike(tx, app, conflict.kind, conflict.field)
+        groups = grouping.group_similar(tx, app, conflict.kind, conflict.field)
         return groups.get(grouping.signature(conflict), [conflict.id])
 
     ids = await app.database.read(read)
@@ -240,13 +246,13 @@ async def undo_bulk(app: App, request: UndoBulk) -> Bulk:
             except Fatal as error:  # raised before any write, so the transaction can continue
                 failed.append({"id": id_, "code": error.code})
 
-    for start in range(0, len(items), AT_ONCE):
-        batch = items[start : start + AT_ONCE]
+    for start in range(0, len(items), BATCH_SIZE):
+        batch = items[start : start + BATCH_SIZE]
         await app.database.write(partial(undo_batch, batch=batch))
     bulk.result = {**result, "undone": len(items) - len(failed), "skipped": failed}
 
     def write(tx: Transaction) -> None:
-        bulk_proposals.tell(tx, app.context.cipher, bulk)
+        bulk_proposals.update_body(tx, app.context.cipher, bulk)
         _write_journal_entry(tx, app, "bulk.undo", request.actor, bulk)
 
     await app.database.write(write)
@@ -268,12 +274,12 @@ async def _execute_batch(
                     decision = decode(ResolveConflict, arguments)
                     decide(tx, app, decision, bulk=bulk.id)
                 else:
-                    end_waiting(tx, app, [id_], actor, drop=bulk.act == "dead.drop")
+                    retry_or_drop(tx, app, [id_], actor, drop=bulk.act == "dead.drop")
             except Fatal as error:  # raised before any write, so the transaction can continue
                 failed.append({"id": id_, "code": error.code})
         return failed
 
-    if bulk.act == brakes.ACT:
+    if bulk.act == brakes.RELEASE_ACTION:
         try:
             await app.database.write(lambda tx: brakes.release_proposed(tx, app, bulk, actor))
         except Fatal as error:
@@ -298,7 +304,7 @@ def _eligible_items(tx: Transaction, app: App, request: ProposeBulk, kinds: list
 
     The result maps each ID to its kind, or to its kind and field for a conflict.
     """
-    record_filter = narrowing(app, request.clinic, request.assigned_to, request.older)
+    record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
     if request.act == "conflicts.resolve":
         conflict_filter = conflicts.ConflictFilter(
             state="open", kinds=kinds, field=request.field, narrowing=record_filter
@@ -316,7 +322,7 @@ def _eligible_items(tx: Transaction, app: App, request: ProposeBulk, kinds: list
 
 async def _preview(app: App, bulk: StoredBulk, after: int, *, values: bool = False) -> BulkPreview:
     """Return a proposal with a page of its items as conflict or pair list entries. Keys are masked."""
-    batch = bulk.items[after : after + SHOWN]
+    batch = bulk.items[after : after + PAGE_SIZE]
 
     def read(tx: Transaction) -> list[dict[str, Any]]:
         if bulk.act == "conflicts.resolve":
@@ -339,14 +345,14 @@ async def _preview(app: App, bulk: StoredBulk, after: int, *, values: bool = Fal
         ]
 
     lines = await app.database.read(read)
-    next_offset = after + SHOWN if after + SHOWN < bulk.number else None
+    next_offset = after + PAGE_SIZE if after + PAGE_SIZE < bulk.number else None
     titles = {name: field_title(app, *name.split(".", 1)) for name in bulk.sums if "." in name}
     return BulkPreview(**_bulk_fields(app, bulk), lines=lines, more=next_offset, titles=titles)
 
 
 def _bulk_fields(app: App, bulk: StoredBulk) -> dict[str, Any]:
     """Return the fields of the `Bulk` response for a stored proposal."""
-    fields = structs.asdict(bulk) | {"second_person": bulk.act in BY_TWO}
+    fields = structs.asdict(bulk) | {"second_person": bulk.act in TWO_USER_ACTIONS}
     result = fields["result"] = convert(bulk.result, BulkResult | None)
     until = result.until if result and not result.undone else UNSET
     fields["undo_until"] = until if until and until > app.context.clock.now() else None
@@ -376,4 +382,4 @@ async def _close_proposal(app: App, bulk: StoredBulk, state: str, actor: str) ->
 
 def _write_journal_entry(tx: Transaction, app: App, action: str, actor: str, bulk: StoredBulk) -> None:
     entry = {"act": action, "actor": actor, "bulk": bulk.id, "does": bulk.act, "number": bulk.number}
-    note(tx, app, entry)
+    append_journal_entry(tx, app, entry)

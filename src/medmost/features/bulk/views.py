@@ -18,21 +18,21 @@ from medmost.features.bulk.schemas import (
     WithdrawBulk,
 )
 from medmost.features.common.views import record_names
-from medmost.features.conflicts.views import beside, bulk_undo_offer
-from medmost.web.filters import allowed, as_request, list_query
-from medmost.web.guards import Asked, page_language
-from medmost.web.params import Id, Ports, asker
-from medmost.web.rendering import screen
+from medmost.features.conflicts.views import bulk_undo_offer, conflict_context
+from medmost.web.filters import list_query, to_operation_fields, valid_filters
+from medmost.web.guards import WebRequest, page_language
+from medmost.web.params import Id, Ports, current_user
+from medmost.web.rendering import render_screen
 
 
 @get("/bulk", include_in_schema=False, opt=RECORDS)
-async def proposals(request: Asked, ports: Ports) -> Response[str]:
+async def proposals(request: WebRequest, ports: Ports) -> Response[str]:
     rows = await ports.run(ListBulks())
-    return screen(request, "bulk.html", rows=rows)
+    return render_screen(request, "bulk.html", rows=rows)
 
 
 @post("/bulk", include_in_schema=False, opt=WORK, status_code=303)
-async def propose(request: Asked, ports: Ports) -> Redirect:
+async def propose(request: WebRequest, ports: Ports) -> Redirect:
     """Create a proposal for the selected records, or for all records that match the list filter.
 
     The action is not executed until the proposal is approved.
@@ -43,7 +43,9 @@ async def propose(request: Asked, ports: Ports) -> Redirect:
     choice, action = str(form.get("answer", "")), str(form.get("act", ""))
     filters = {name: str(form.get(name, "")) for name in ("kind", "field", "clinic", "older", "whose")}
     operation = ProposeBulk(
-        act=cast(Any, action), reason=str(form.get("reason", "")), **as_request(request, allowed(filters))
+        act=cast(Any, action),
+        reason=str(form.get("reason", "")),
+        **to_operation_fields(request, valid_filters(filters)),
     )
     operation.take, operation.leave = cast(Any, choice) if choice in tuple(Side) else None, choice == "leave"
     ids = [str(id_) for id_ in form.getall("id", [])]
@@ -56,14 +58,14 @@ async def propose(request: Asked, ports: Ports) -> Redirect:
 
 
 @get("/bulk/{id_:int}", include_in_schema=False, opt=RECORDS)
-async def proposal(request: Asked, ports: Ports, id_: Id) -> Response[str]:
+async def proposal(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
     """Display the affected records.
 
     The decision and its reason are hidden unless the user may view values.
     """
-    values, lang = asker(request).may(Right.VALUES), page_language(request)
+    values, lang = current_user(request).may(Right.VALUES), page_language(request)
     bulk = await ports.run(ShowBulk(id_, list_query(request).get("after"), values))
-    return screen(
+    return render_screen(
         request,
         "proposal.html",
         one=bulk,
@@ -71,7 +73,9 @@ async def proposal(request: Asked, ports: Ports, id_: Id) -> Response[str]:
         names=await record_names(request, ports, [line["pair"] for line in bulk.lines]),
         how=bulk.how if values else {},
         values=values,
-        fields=[beside(line, lang) for line in bulk.lines] if bulk.act == "conflicts.resolve" else [],
+        fields=[conflict_context(line, lang) for line in bulk.lines]
+        if bulk.act == "conflicts.resolve"
+        else [],
     )
 
 

@@ -12,10 +12,10 @@ from rich.text import Text
 from medmost import __version__
 from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.features.checks.schemas import CheckSystems
-from medmost.terminal.config import configured
+from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, out, say, tell
+from medmost.terminal.output import lang, localized, out, print_localized
 
 
 def check(
@@ -37,14 +37,17 @@ def check(
 
 def _installation_details(config: Path | None) -> dict[str, str]:
     """Return the installation details for the report header. They contain no secrets."""
-    settings = configured(config)
+    settings = load_command_config(config)
     details = {
         "when": f"{datetime.now().astimezone():%d.%m.%Y %H:%M %z}",
         "where": settings.environment.name,
         "version": __version__,
     }
     for side, system in ((Side.GOSUSLUGI, settings.systems.gosuslugi), (Side.EMIAS, settings.systems.emias)):
-        details |= {f"address_{side.value}": system.base_url, f"title_{side.value}": say(*SYSTEM_NAMES[side])}
+        details |= {
+            f"address_{side.value}": system.base_url,
+            f"title_{side.value}": localized(*SYSTEM_NAMES[side]),
+        }
     return details
 
 
@@ -53,11 +56,11 @@ def print_findings(result: dict[str, Any]) -> None:
     colors = {"ok": "green", "warning": "yellow", "problem": "red"}
     for finding in result["findings"]:
         color = "red" if finding.get("red") else colors[finding["severity"]]
-        message = say(finding["ru"], finding["en"])
+        message = localized(finding["ru"], finding["en"])
         out.print(
             Text.assemble((finding["code"], color), " ", (message, "bold red" if finding.get("red") else ""))
         )
         if finding.get("todo_ru"):
-            out.print(f"    {say(finding['todo_ru'], finding['todo_en'])}")
+            out.print(f"    {localized(finding['todo_ru'], finding['todo_en'])}")
     if result.get("report"):
-        tell(f"Отчёт: {result['report']}", f"Report: {result['report']}")
+        print_localized(f"Отчёт: {result['report']}", f"Report: {result['report']}")

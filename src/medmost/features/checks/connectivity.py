@@ -25,16 +25,16 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
 from medmost.systems.contract import Health, Page, System, whole
 
-SKEW_WARNING, SKEW_PROBLEM = 5.0, 60.0
+SKEW_WARNING_SECONDS, SKEW_PROBLEM_SECONDS = 5.0, 60.0
 """The thresholds for the difference between a system's clock and the local clock, in seconds."""
-CERTIFICATE_WARNING = 30
+CERTIFICATE_WARNING_DAYS = 30
 """The number of days before a certificate expires at which a warning is reported.
 
 An accredited certificate authority needs up to two weeks to issue a new one. The rest is for paperwork.
 """
-MOSTLY = 0.5
+MAX_INVALID_FRACTION = 0.5
 """If more than this fraction of a sample is invalid, the mapping is assumed to be wrong, not the records."""
-TROUBLES = {
+ERROR_FINDINGS = {
     "MM-SYS-CREDENTIALS": (
         "TOKEN",
         "токен не выдан, учётные данные не приняты",
@@ -109,9 +109,9 @@ async def _check_system(
 
 def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
     error = health.trouble
-    if error is not None and error.code in TROUBLES:
-        code, ru, en = TROUBLES[error.code]
-        findings.met(code, error, ru, en)
+    if error is not None and error.code in ERROR_FINDINGS:
+        code, ru, en = ERROR_FINDINGS[error.code]
+        findings.add_error(code, error, ru, en)
         return False
     if not health.reachable and error is None:
         findings.say("UNREACHABLE", "problem", "нет соединения", "cannot be reached")
@@ -119,7 +119,7 @@ def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
     if error is not None:
         code = "ANSWER" if health.reachable else "UNREACHABLE"
         unexpected_response = ("не отвечает как надо", "returned an unexpected response")
-        findings.met(
+        findings.add_error(
             code,
             error,
             *(unexpected_response if health.reachable else ("нет соединения", "cannot be reached")),
@@ -151,7 +151,7 @@ def _check_certificate(findings: FindingsBuilder, health: Health) -> None:
             "CERTIFICATE", "problem", "сертификат подписи истёк", "the signing certificate has expired"
         )
         return
-    severity: Severity = "warning" if days < CERTIFICATE_WARNING else "ok"
+    severity: Severity = "warning" if days < CERTIFICATE_WARNING_DAYS else "ok"
     findings.say(
         "CERTIFICATE", severity, f"сертификат подписи: осталось дней {days}", f"certificate: {days} days left"
     )
@@ -172,8 +172,8 @@ def _check_clock(findings: FindingsBuilder, health: Health) -> None:
     if skew is None:
         return
     severity: Severity = "ok"
-    if abs(skew) > SKEW_WARNING:
-        severity = "problem" if abs(skew) > SKEW_PROBLEM else "warning"
+    if abs(skew) > SKEW_WARNING_SECONDS:
+        severity = "problem" if abs(skew) > SKEW_PROBLEM_SECONDS else "warning"
     findings.say(
         "CLOCK", severity, f"часы расходятся с нашими на {skew:+.1f} с", f"its clock is off by {skew:+.1f} s"
     )
@@ -191,7 +191,7 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
             else []
         )
     except MedmostError as error:
-        findings.met(
+        findings.add_error(
             "LIST",
             error,
             f"{kind.title_ru}: список не читается",
@@ -214,7 +214,7 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
     ru = f"{kind.title_ru}: записей в образце {len(records)}, все подходят к сопоставлению"
     en = f"{kind.name}: {len(records)} records in the sample, all valid"
     if invalid:
-        severity = "problem" if invalid > MOSTLY * len(records) else "warning"
+        severity = "problem" if invalid > MAX_INVALID_FRACTION * len(records) else "warning"
         ru = (
             f"{kind.title_ru}: из {len(records)} записей не подходят {invalid} "
             f"({_format_errors(kind, errors, 'ru')})"
@@ -248,7 +248,9 @@ async def _check_webhooks(findings: FindingsBuilder, system: System, subscribe: 
     try:
         await subscribe(system)
     except MedmostError as error:
-        findings.met("WEBHOOKS", error, "подписка на изменения не оформлена", "not subscribed to changes")
+        findings.add_error(
+            "WEBHOOKS", error, "подписка на изменения не оформлена", "not subscribed to changes"
+        )
     else:
         findings.say("WEBHOOKS", "ok", "подписка на изменения действует", "subscribed to changes")
 
@@ -257,32 +259,32 @@ async def _check_rate_limit(findings: FindingsBuilder, system: System, max_page_
     """Report how the system handles concurrent requests, and the size of the largest sampled page."""
     measurement = await measure(system)
     if measurement.held_back:
-        ru = f"из {AT_ONCE} вызовов сразу отклонено как слишком частые {measurement.held_back}"
-        en = f"out of {AT_ONCE} concurrent calls, {measurement.held_back} were rate limited"
+        ru = f"из {CONCURRENT_PROBES} вызовов сразу отклонено как слишком частые {measurement.held_back}"
+        en = f"out of {CONCURRENT_PROBES} concurrent calls, {measurement.held_back} were rate limited"
         findings.say("LIMITS", "warning", ru, en)
         return
     total_ms, slowest_ms = round(measurement.seconds * 1000), round(measurement.slowest * 1000)
     ru = (
-        f"{AT_ONCE} вызовов сразу приняты за {total_ms} мс, самый долгий {slowest_ms} мс; "
+        f"{CONCURRENT_PROBES} вызовов сразу приняты за {total_ms} мс, самый долгий {slowest_ms} мс; "
         f"страница списка — до {max_page_size} записей"
     )
     en = (
-        f"{AT_ONCE} concurrent calls took {total_ms} ms, the slowest {slowest_ms} ms; "
+        f"{CONCURRENT_PROBES} concurrent calls took {total_ms} ms, the slowest {slowest_ms} ms; "
         f"pages of up to {max_page_size} records"
     )
     findings.say("LIMITS", "ok", ru, en)
 
 
 # ---------------------------------------------------------------- response times
-AT_ONCE = 30
+CONCURRENT_PROBES = 30
 """The number of lightweight requests that are sent concurrently.
 
 This is comparable to one delivery to a busy clinic, and puts no significant load on a system.
 """
-TOO_OFTEN = "MM-SYS-LIMIT"
+RATE_LIMIT_CODE = "MM-SYS-LIMIT"
 
 
-class Measured(msgspec.Struct, frozen=True):
+class ProbeTimings(msgspec.Struct, frozen=True):
     """The result of concurrent requests.
 
     `seconds` is the total duration, `slowest` is the duration of the slowest request, and `held_back` is the
@@ -294,17 +296,17 @@ class Measured(msgspec.Struct, frozen=True):
     held_back: int
 
 
-async def measure(system: System) -> Measured:
+async def measure(system: System) -> ProbeTimings:
     """Send concurrent requests and time them. A rate-limited request is counted, not raised as an error."""
 
     async def timed_probe() -> tuple[float, bool]:
         started_at = time.perf_counter()
         error = (await system.probe()).trouble
-        return time.perf_counter() - started_at, error is not None and error.code == TOO_OFTEN
+        return time.perf_counter() - started_at, error is not None and error.code == RATE_LIMIT_CODE
 
     started_at = time.perf_counter()
-    results = await asyncio.gather(*(timed_probe() for _ in range(AT_ONCE)))
+    results = await asyncio.gather(*(timed_probe() for _ in range(CONCURRENT_PROBES)))
     elapsed = time.perf_counter() - started_at
-    return Measured(
+    return ProbeTimings(
         elapsed, max(seconds for seconds, _ in results), sum(rate_limited for _, rate_limited in results)
     )

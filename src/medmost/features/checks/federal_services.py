@@ -12,10 +12,10 @@ from medmost.features.checks.schemas import CheckFinding, Severity
 from medmost.features.documents.remd.client import Search
 from medmost.features.documents.remd.connect import remd_client
 from medmost.features.documents.visibility import document_kinds, visibility_warnings
-from medmost.features.insurance.client import insurance_register
-from medmost.systems.error_mapping import Complaint, failure
+from medmost.features.insurance.client import create_ferzl_client
+from medmost.systems.error_mapping import RemoteError, error_for_status
 from medmost.systems.signing import gost
-from medmost.systems.soap.envelope import CONTENT_TYPES, enveloped
+from medmost.systems.soap.envelope import CONTENT_TYPES, build_envelope
 
 _UNAVAILABLE = frozenset({401, 403, 404, 502, 503, 504})
 """HTTP statuses that mean that a request did not reach the SOAP service."""
@@ -34,7 +34,7 @@ async def check_services(app: App) -> list[CheckFinding]:
 
 
 async def _check_insurance_register(app: App) -> list[CheckFinding]:
-    register = insurance_register(app.config)
+    register = create_ferzl_client(app.config)
     if register is None:
         return []
     try:
@@ -111,9 +111,11 @@ async def _check_booking_services(app: App) -> list[CheckFinding]:
             continue
         client, title = soap_client(app.config, url), f"КУ ФЭР ({name})"
         try:
-            response = await client.send(enveloped("<ping/>"), {"Content-Type": CONTENT_TYPES["1.1"]})
+            response = await client.send(build_envelope("<ping/>"), {"Content-Type": CONTENT_TYPES["1.1"]})
             if response.status in _UNAVAILABLE:
-                raise failure(Side.GOSUSLUGI, response.status, Complaint(str(response.status), ""), None)
+                raise error_for_status(
+                    Side.GOSUSLUGI, response.status, RemoteError(str(response.status), ""), None
+                )
         except MedmostError as error:
             ru = f"проверьте {name} раздела gosuslugi.fer в systems.toml"
             en = f"check {name} under gosuslugi.fer in systems.toml"

@@ -167,7 +167,7 @@ class FindingsBuilder:
             )
         )
 
-    def met(self, code: str, error: MedmostError, ru: str, en: str, *, kind: str | None = None) -> None:
+    def add_error(self, code: str, error: MedmostError, ru: str, en: str, *, kind: str | None = None) -> None:
         """Add a problem, with the code and message of the underlying error appended."""
         self.say(
             code, "problem", f"{ru} ({error.code}: {error.ru})", f"{en} ({error.code}: {error.en})", kind=kind

@@ -38,7 +38,7 @@ async def check_systems(app: App, _: CheckSystems) -> CheckedSystems:
         for finding in report.findings
         if finding.severity == "problem" or (finding.code, finding.system) not in inapplicable
     ]
-    report.findings += not_promised(app.config)
+    report.findings += unsupported_guarantees(app.config)
     report.findings += await check_services(app)
     report.findings += await app.database.read(partial(_mapping_findings, app=app))
     report.findings += await check_anchoring(app)
@@ -69,7 +69,7 @@ def _inapplicable_codes(system: SystemFile) -> Iterator[str]:
         yield "MM-CHECK-TOKEN"
 
 
-def not_promised(config: Config) -> list[CheckFinding]:
+def unsupported_guarantees(config: Config) -> list[CheckFinding]:
     """Return a warning for each guarantee that the configured systems cannot support.
 
     The result is empty for the built-in system definitions.
@@ -104,7 +104,7 @@ def _mapping_findings(tx: Transaction, app: App) -> list[CheckFinding]:
             todo_ru="medmost mapping diff, затем medmost mapping apply",
             todo_en="medmost mapping diff, then medmost mapping apply",
         )
-        for kind in mapping_versions.known(tx, "waiting")
+        for kind in mapping_versions.in_state(tx, "waiting")
     ]
     held_fields = [
         CheckFinding(

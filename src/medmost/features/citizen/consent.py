@@ -12,7 +12,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from medmost.i18n.system_titles import titled
+from medmost.i18n.system_titles import apply_system_titles
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 
@@ -86,8 +86,8 @@ class Document(msgspec.Struct, frozen=True):
 def document(lang: Lang, operator: str) -> Document:
     """Return the current consent. `operator` is the data controller's name and address (legal.operator)."""
     text = _TEXTS[lang]
-    if titled("EMIAS") != "EMIAS":
-        text = titled(text.replace(*_MOSCOW[lang]))
+    if apply_system_titles("EMIAS") != "EMIAS":
+        text = apply_system_titles(text.replace(*_MOSCOW[lang]))
     text = text.format(version=VERSION, operator=operator)
     return Document(VERSION, lang, text, hashlib.sha256(text.encode()).hexdigest())
 

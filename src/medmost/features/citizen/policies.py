@@ -16,7 +16,7 @@ from medmost.sync.inbound.policy_changes import can_extend_account_link
 from medmost.sync.pairs.authorization import Access, authorize, expiry_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.systems.gosuslugi.policy_holders import Holder, Policy
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 
 
 class Choice(msgspec.Struct, frozen=True, kw_only=True):
@@ -25,7 +25,7 @@ class Choice(msgspec.Struct, frozen=True, kw_only=True):
     at: int
     number: str
     insurer: str
-    holder: Holder
+    holder: EsiaPolicyHolder
     verified: bool
     link: Link | None  # the active link, under any current or previous number
     other: bool = False  # the holder has linked a different policy
@@ -34,7 +34,7 @@ class Choice(msgspec.Struct, frozen=True, kw_only=True):
     """Why nothing is sent, or why this account cannot consent: `suspended`, `ended`, `too_young`, `adult`."""
 
 
-def choices_of(tx: Transaction, context: Context, holders: Iterable[Holder]) -> list[Choice]:
+def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHolder]) -> list[Choice]:
     """Return the holders' policies in ЕСИА order. A policy with several numbers is listed only once."""
     choices: list[Choice] = []
     work = WorkingSet(tx, context)
@@ -78,7 +78,7 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[Holder]) -> 
     return choices
 
 
-def may_consent(work: WorkingSet, holder: Holder) -> bool:
+def may_consent(work: WorkingSet, holder: EsiaPolicyHolder) -> bool:
     """Return whether the age of a policy holder permits the logged-in account to consent."""
     if holder.birth_date is None:
         return True  # the identity check rejects an account without a birth date
@@ -87,12 +87,12 @@ def may_consent(work: WorkingSet, holder: Holder) -> bool:
     return age(holder.birth_date, work.now) >= work.context.ages.own_consent
 
 
-def _is_adult_child(work: WorkingSet, holder: Holder) -> bool:
+def _is_adult_child(work: WorkingSet, holder: EsiaPolicyHolder) -> bool:
     born = holder.birth_date
     return holder.child and born is not None and age(born, work.now) >= work.context.ages.representation_ends
 
 
-def _linked_policy(holder: Holder, account_link: Link | None) -> tuple[Policy, ...]:
+def _linked_policy(holder: EsiaPolicyHolder, account_link: Link | None) -> tuple[Policy, ...]:
     """Return the linked policy if ЕСИА lists none, so that its holder can still see and withdraw the link."""
     if account_link is None or account_link.holder is None:
         return ()
@@ -112,7 +112,7 @@ def _current_number(work: WorkingSet, number: str, account_link: Link | None) ->
     return number if work.same_patient(current, listed) else account_link.policy_number
 
 
-def _obstacle(work: WorkingSet, holder: Holder, number: str, link: Link | None) -> str:
+def _obstacle(work: WorkingSet, holder: EsiaPolicyHolder, number: str, link: Link | None) -> str:
     if link is None:
         return "" if may_consent(work, holder) else "adult" if holder.child else "too_young"
     index = links.patient_index(work.context.cipher, number)

@@ -25,8 +25,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.recovery import withdraw_durably
 from medmost.sync.inbound.patient_links import read_backlog
-from medmost.systems.gosuslugi.login import EsiaLogin, refusal, untrusted
-from medmost.systems.gosuslugi.policy_holders import Holder
+from medmost.systems.gosuslugi.login import EsiaLogin, login_error, unverified_account_error
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
 log = structlog.get_logger("medmost.linking")
 RETURN: Final = "/link/esia"
@@ -93,11 +93,11 @@ class Linking:
             raise _no_session()
         verifier, visit.state = visit.verifier, ""  # the state is single-use
         if not query.get("code"):
-            raise refusal(query.get("error_description", query.get("error", "")))
+            raise login_error(query.get("error_description", query.get("error", "")))
         account = await self._login.account(query["code"], verifier, self._back)
         if not account.trusted:
             self._visits.leave(cookie)
-            raise untrusted()
+            raise unverified_account_error()
         return self._visits.enter(cookie, account)
 
     def leave(self, cookie: str | None) -> str:
@@ -253,7 +253,7 @@ def _chosen(choices: list[Choice], at: int) -> Choice:
     return choices[at]
 
 
-def _holders(visit: Visit) -> tuple[Holder, ...]:
+def _holders(visit: Visit) -> tuple[EsiaPolicyHolder, ...]:
     return visit.account.holders if visit.account is not None else ()
 
 

@@ -12,13 +12,13 @@ from medmost.domain.values import parse
 from medmost.i18n.names import kind_name
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import FieldRule
-from medmost.store.filters import Narrowing
+from medmost.store.filters import RecordFilter
 from medmost.store.history import journal
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 
 
-def known_kinds(app: App, kind: str | None) -> list[str]:
+def resolve_kinds(app: App, kind: str | None) -> list[str]:
     """Return a list of all kinds, or of only `kind` if it is given.
 
     `kind` can be a name or a title.
@@ -49,11 +49,13 @@ def _kind_by_title(app: App, title: str) -> str | None:
     return None
 
 
-def narrowing(app: App, clinic: str | None, assigned_to: str | None, older: float | None = None) -> Narrowing:
+def build_record_filter(
+    app: App, clinic: str | None, assigned_to: str | None, older: float | None = None
+) -> RecordFilter:
     """Build a filter for a list. `older` is the minimum time that a row has been waiting, in hours."""
     now = app.context.clock.now()
     cutoff = None if older is None else now - older * 3600
-    return Narrowing(clinic=clinic or "", assigned_to=assigned_to, older=cutoff, now=now)
+    return RecordFilter(clinic=clinic or "", assigned_to=assigned_to, older=cutoff, now=now)
 
 
 async def deliver(app: App) -> None:
@@ -63,12 +65,12 @@ async def deliver(app: App) -> None:
         await app.engine.run_until_idle()
 
 
-def note(tx: Transaction, app: App, entry: dict[str, Any]) -> None:
+def append_journal_entry(tx: Transaction, app: App, entry: dict[str, Any]) -> None:
     """Append an entry to the journal with the current time."""
     journal.append(tx, app.context.writer, app.context.clock.now(), entry, [])
 
 
-def typed_key(kind: Kind, text: str) -> str:
+def parse_record_key(kind: Kind, text: str) -> str:
     """Parse a record key that a user entered.
 
     The parts of the key are separated by `|`. A policy number is accepted in any supported format.
@@ -82,10 +84,10 @@ def typed_key(kind: Kind, text: str) -> str:
 
 def masked_key(app: App, row: PairRow) -> str:
     """Return the record's key, masked so that it does not identify a patient."""
-    return app.context.kind(row.pair.kind).masked_key(known_fields(app, row))
+    return app.context.kind(row.pair.kind).masked_key(available_fields(app, row))
 
 
-def known_fields(app: App, row: PairRow) -> Fields:
+def available_fields(app: App, row: PairRow) -> Fields:
     """Return the field values that are available to identify a record, from either system.
 
     If a side has no valid current values, use the fields of its document that could be parsed, then its
@@ -126,7 +128,7 @@ def field_titles(app: App, kind: str) -> dict[str, dict[str, str]]:
     return {rule.name: {"ru": rule.title.ru, "en": rule.title.en} for rule in _field_rules(app, kind)}
 
 
-def code_words(app: App, kind: str) -> dict[str, dict[str, str]]:
+def coded_value_labels(app: App, kind: str) -> dict[str, dict[str, str]]:
     """Return the labels that Gosuslugi displays for coded values, keyed by field and canonical code."""
     return {
         rule.name: {code: str(code_rule.wire(Side.GOSUSLUGI)[0]) for code, code_rule in rule.codes.items()}

@@ -13,23 +13,25 @@ from medmost.features.assignments.schemas import Assignment, ListAssignments
 from medmost.features.pairs.schemas import NamePairs
 from medmost.features.stages.schemas import SetPause, ShowStages
 from medmost.features.status.schemas import ShowMark
-from medmost.i18n.formatting import in_words
-from medmost.web.filters import PLACES
-from medmost.web.guards import Asked, page_language, signed_in
+from medmost.i18n.formatting import format_value
+from medmost.web.filters import MAX_DIGITS
+from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.ports import ConsolePorts
 
 
-async def record_names(request: Asked, ports: ConsolePorts, pairs: Iterable[int]) -> dict[int, str]:
+async def record_names(request: WebRequest, ports: ConsolePorts, pairs: Iterable[int]) -> dict[int, str]:
     """Return a label for each pair ID, such as «Владимова М. А. · хирург, 20.08.2026 16:15».
 
     The result is empty if the current user may not see field values.
     """
-    user, ids, lang = signed_in(request), sorted(set(pairs)), page_language(request)
+    user, ids, lang = optional_user(request), sorted(set(pairs)), page_language(request)
     if user is None or not user.may(Right.VALUES) or not ids:
         return {}
     return {
         name.pair: " · ".join(
-            part for part in (name.person, ", ".join(in_words(text, {}, lang) for text in name.about)) if part
+            part
+            for part in (name.person, ", ".join(format_value(text, {}, lang) for text in name.about))
+            if part
         )
         for name in await ports.run(NamePairs(ids))
     }
@@ -40,7 +42,7 @@ async def assignments_of(ports: ConsolePorts) -> dict[int, Assignment]:
     return {assignment.pair: assignment for assignment in await ports.run(ListAssignments())}
 
 
-async def mark_of(ports: ConsolePorts, of: str, pair: int | str = "") -> str:
+async def fingerprint_of(ports: ConsolePorts, of: str, pair: int | str = "") -> str:
     """Return the current fingerprint of a list (conflicts, waiting or dead) or of a single record."""
     return await ports.run(ShowMark(of, pair))
 
@@ -51,13 +53,13 @@ async def kinds_of(ports: ConsolePorts) -> list[str]:
     return list(stages)
 
 
-async def pause_as_asked(request: Asked, ports: ConsolePorts, of: str | None) -> str:
+async def apply_pause_form(request: WebRequest, ports: ConsolePorts, of: str | None) -> str:
     """Pause or resume a kind or a system as the submitted form specifies. Return "paused" or "resumed"."""
     form = await request.form()
     paused, minutes = form.get("act") == "pause", str(form.get("minutes", ""))
     pause = SetPause(paused=paused, kind=of, reason=str(form.get("reason", "")))
     if paused and minutes.strip():
-        is_valid = minutes.isascii() and minutes.isdigit() and len(minutes) < PLACES
+        is_valid = minutes.isascii() and minutes.isdigit() and len(minutes) < MAX_DIGITS
         # The service rejects 0, so invalid input cannot start a longer pause than the user intended.
         pause.minutes = int(minutes) if is_valid else 0
     await ports.run(pause)

@@ -18,48 +18,50 @@ from medmost.features.conflicts.schemas import (
     ShowConflict,
 )
 from medmost.terminal.execute import act, ask, perform
-from medmost.terminal.formatting import at, named, table, words
+from medmost.terminal.formatting import at, display_name, table, translations
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
-from medmost.terminal.output import complain, lang, out, say, tell
+from medmost.terminal.output import lang, localized, out, print_error, print_localized
 
 
-def decided_together(bulk: dict[str, Any]) -> None:
+def print_bulk_result(bulk: dict[str, Any]) -> None:
     """Print the number of conflicts that a bulk decision resolved, or that it needs approval."""
     if bulk["state"] == "proposed":
         ru = f"Таких противоречий {bulk['number']}: утвердить должен другой человек, на пульте"
-        out.print(say(ru, f"There are {bulk['number']}: another person has to approve at the console"))
+        out.print(localized(ru, f"There are {bulk['number']}: another person has to approve at the console"))
     else:
-        out.print(say(f"Решено: {bulk['result']['done']}", f"Decided: {bulk['result']['done']}"))
+        out.print(localized(f"Решено: {bulk['result']['done']}", f"Decided: {bulk['result']['done']}"))
 
 
 def print_conflicts(page: dict[str, Any]) -> None:
     """Print a table of conflicts. If values were requested, include both and indicate the likely one."""
     if not page["rows"]:
-        tell("Противоречий нет", "No conflicts")
+        print_localized("Противоречий нет", "No conflicts")
         return
-    labels, has_values = words(), "codes" in page["rows"][0]
-    sides = tuple(map(named, SYSTEM_NAMES)) if has_values else ()
-    conflict_table = table(say("номер", "id"), labels["record"], labels["field"], *sides)
+    labels, has_values = translations(), "codes" in page["rows"][0]
+    sides = tuple(map(display_name, SYSTEM_NAMES)) if has_values else ()
+    conflict_table = table(localized("номер", "id"), labels["record"], labels["field"], *sides)
     for row in page["rows"]:
-        key = f"{named(row['kind'])} · {row['key']}"
+        key = f"{display_name(row['kind'])} · {row['key']}"
         side_values = [_format_side(row, side) for side in SYSTEM_NAMES] if has_values else []
         conflict_table.add_row(str(row["id"]), key, row["title"][lang()], *side_values)
     out.print(conflict_table)
     if page["more"] is not None:
         total = page["count"]
-        tell(f"Всего {total}, остальные — в пульте", f"{total} in all, the others at the console")
+        print_localized(f"Всего {total}, остальные — в пульте", f"{total} in all, the others at the console")
     ru = "Подробно: medmost conflicts show НОМЕР; решить: medmost conflicts resolve НОМЕР --take emias"
-    tell(ru, "More: medmost conflicts show ID; to decide: medmost conflicts resolve ID --take emias")
+    print_localized(
+        ru, "More: medmost conflicts show ID; to decide: medmost conflicts resolve ID --take emias"
+    )
 
 
 def _format_side(row: dict[str, Any], side: str) -> str:
     """Format one system's value in a conflict, and indicate if it is probably the correct one."""
-    from medmost.i18n.formatting import in_words
+    from medmost.i18n.formatting import format_value
 
-    labels = words()
+    labels = translations()
     if row["field"] == "*":
         return labels.get(f"presence_{row['presence'].get(side)}", "–")
-    value = in_words(row[side], row["codes"], lang()) or "–"
+    value = format_value(row[side], row["codes"], lang()) or "–"
     return f"{value} ({labels['likely']})" if row["likely"] == side else value
 
 
@@ -67,11 +69,11 @@ def print_conflict(row: dict[str, Any]) -> None:
     """Print a conflict: each system's value, when and by whom it was changed, and how to resolve it."""
     from medmost.i18n.formatting import decider
 
-    labels = words()
-    out.print(f"{named(row['kind'])} · {row['key']}: {row['title'][lang()]}", style="bold")
+    labels = translations()
+    out.print(f"{display_name(row['kind'])} · {row['key']}: {row['title'][lang()]}", style="bold")
     for side in SYSTEM_NAMES:
         value = _format_side(row, side) if "codes" in row or row["field"] == "*" else labels["hidden_short"]
-        out.print(f"  {named(side)}: {value}")
+        out.print(f"  {display_name(side)}: {value}")
         if edit := row["edits"].get(side):
             by = f", {edit['by']}" if edit["by"] else ""
             out.print(f"    {labels['edited_' + edit['what']]} {at(edit['at'])}{by}")
@@ -81,15 +83,15 @@ def print_conflict(row: dict[str, Any]) -> None:
         out.print(f"{labels['state_' + row['state']]}{how}{by}")
         return
     command = f"medmost conflicts resolve {row['id']} --take emias"
-    tell(f"Решить: {command} (или gosuslugi)", f"To decide: {command} (or gosuslugi)")
+    print_localized(f"Решить: {command} (или gosuslugi)", f"To decide: {command} (or gosuslugi)")
     if row["alike"] > 1:
         ru = f"Таких противоречий {row['alike']}, решить все сразу: {command} --alike"
-        tell(ru, f"There are {row['alike']} of them; to decide all at once: {command} --alike")
+        print_localized(ru, f"There are {row['alike']} of them; to decide all at once: {command} --alike")
 
 
 def print_conflicts_plain(rows: list[dict[str, Any]]) -> None:
     if not rows:
-        tell("Противоречий нет", "No conflicts")
+        print_localized("Противоречий нет", "No conflicts")
     for row in rows:
         values = f": {row['gosuslugi']!r} | {row['emias']!r}" if "gosuslugi" in row else ""
         out.print(f"{row['id']}  {row['kind']} {row['field']}{values}")
@@ -98,7 +100,7 @@ def print_conflicts_plain(rows: list[dict[str, Any]]) -> None:
 conflicts_app = typer.Typer(no_args_is_help=True, help="Противоречия, которые решает человек")
 
 
-MOST_CONFLICTS: Final = 200
+MAX_CONFLICTS: Final = 200
 """The maximum number of conflicts that are printed in a terminal."""
 
 
@@ -120,7 +122,7 @@ def conflicts_list(
         )
         ask(config, request, json, print_conflicts_plain)
     page_request = ListConflictPage(
-        state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=MOST_CONFLICTS
+        state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=MAX_CONFLICTS
     )
     _, page = perform(config, page_request)
     print_conflicts(page)
@@ -148,7 +150,7 @@ def conflicts_resolve(
 ) -> None:
     """Решить противоречие. Если запись с тех пор изменилась, ответ не принимается."""
     if (take is None) == (set_ is None) or take not in (None, "gosuslugi", "emias") or (alike and not take):
-        complain(
+        print_error(
             Fatal(
                 "MM-CLI-RESOLVE",
                 "Нужно одно из двух: --take gosuslugi|emias или --set ПОЛЕ=ЗНАЧЕНИЕ",
@@ -157,7 +159,7 @@ def conflicts_resolve(
         )
         raise typer.Exit(2)
     if alike and take is not None:
-        ask(config, ResolveAlike(id=id_, take=take), json, at_terminal=decided_together)
+        ask(config, ResolveAlike(id=id_, take=take), json, at_terminal=print_bulk_result)
     field, _, value = (set_ or "").partition("=")
     request = ResolveConflict(id=id_, take=take, field=field, value=value or None)
     act(config, request, json)

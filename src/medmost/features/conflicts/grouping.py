@@ -14,14 +14,14 @@ import orjson
 from medmost.app import App
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.features.conflicts.schemas import ConflictLine
-from medmost.features.conflicts.similarity import plain_slip
+from medmost.features.conflicts.similarity import detect_typo
 from medmost.store.records import conflicts
 from medmost.store.records.conflicts import Conflict
 from medmost.store.transaction import Transaction
 
-MOST_COMPARED: Final = 5000
+MAX_COMPARED: Final = 5000
 """The maximum number of open conflicts on one field that are compared, oldest first."""
-MOST_KEPT: Final = 200_000
+MAX_CACHE_SIZE: Final = 200_000
 """The cache of grouping keys is cleared if it grows beyond this size."""
 
 
@@ -31,21 +31,21 @@ def signature(conflict: Conflict) -> str:
     Conflicts on one field have the same key if they have the same two values, or the same type of typo on the
     same side.
     """
-    typo, correct_side = plain_slip(conflict.gosuslugi, conflict.emias)
+    typo, correct_side = detect_typo(conflict.gosuslugi, conflict.emias)
     if correct_side is not None:
         return f"{typo} {correct_side}"
     return str(hash(orjson.dumps([conflict.gosuslugi, conflict.emias])))
 
 
-def alike(tx: Transaction, app: App, kind: str, field: str) -> dict[str, list[int]]:
+def group_similar(tx: Transaction, app: App, kind: str, field: str) -> dict[str, list[int]]:
     """Return the IDs of the open conflicts on a field, grouped by `signature`."""
     if field == WHOLE_RECORD:
         return {}
     cache = app.conflict_signatures
-    if len(cache) > MOST_KEPT:
+    if len(cache) > MAX_CACHE_SIZE:
         cache.clear()
     conflict_filter = conflicts.ConflictFilter(state="open", kinds=[kind], field=field)
-    ids = list(conflicts.matching_ids(tx, conflict_filter, MOST_COMPARED))
+    ids = list(conflicts.matching_ids(tx, conflict_filter, MAX_COMPARED))
     uncached_ids = [id_ for id_ in ids if id_ not in cache]
     cache |= {
         conflict.id: signature(conflict)
@@ -58,7 +58,7 @@ def alike(tx: Transaction, app: App, kind: str, field: str) -> dict[str, list[in
     return groups
 
 
-def count_alike(tx: Transaction, app: App, lines: Iterable[ConflictLine]) -> None:
+def annotate_similar(tx: Transaction, app: App, lines: Iterable[ConflictLine]) -> None:
     """Set the group size (`alike`) and the probably correct side (`likely`) on each open conflict.
 
     The group size includes the conflict itself.
@@ -68,8 +68,8 @@ def count_alike(tx: Transaction, app: App, lines: Iterable[ConflictLine]) -> Non
         if line.state != "open" or line.field == WHOLE_RECORD:
             continue
         if (line.kind, line.field) not in groups_by_field:
-            groups_by_field[line.kind, line.field] = alike(tx, app, line.kind, line.field)
+            groups_by_field[line.kind, line.field] = group_similar(tx, app, line.kind, line.field)
         groups = groups_by_field[line.kind, line.field]
         line.alike = len(groups.get(app.conflict_signatures.get(line.id, ""), ()))
-        correct_side = plain_slip(line.gosuslugi, line.emias)[1]
+        correct_side = detect_typo(line.gosuslugi, line.emias)[1]
         line.likely = correct_side.value if correct_side else ""

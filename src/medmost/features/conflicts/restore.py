@@ -21,10 +21,10 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 DECIDED: Final = ("resolved", "decided")
 """The states of a conflict that was resolved by a user or by a rule."""
-REASON_LENGTH: Final = 500
+MAX_REASON_LENGTH: Final = 500
 
 
-def former_values(app: App, pair: Pair, conflict: Conflict) -> list[str]:
+def restorable_sides(app: App, pair: Pair, conflict: Conflict) -> list[str]:
     """Return the systems whose value from the conflict can be restored.
 
     The result is empty if the decision is still being sent, if the field has changed since the decision, if
@@ -99,7 +99,7 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
     if (
         row is None
         or conflict.field in open_conflicts
-        or request.take not in former_values(app, row.pair, conflict)
+        or request.take not in restorable_sides(app, row.pair, conflict)
     ):
         raise Fatal(
             "MM-CONFLICT-STALE",
@@ -108,7 +108,7 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
         )
     value = conflict.gosuslugi if request.take == Side.GOSUSLUGI else conflict.emias
     decisions.decide(row.pair, conflict.field, value)
-    verdict = {"how": request.take, "reason": request.reason[:REASON_LENGTH]}
+    verdict = {"how": request.take, "reason": request.reason[:MAX_REASON_LENGTH]}
     conflicts.resolve(tx, app.context.cipher, conflict, request.actor, work.now, verdict)
     replan(work, row)
     work.commit(conflict=request.id, actor=request.actor, field=conflict.field, how=request.take)

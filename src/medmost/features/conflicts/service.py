@@ -15,19 +15,19 @@ from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Presence
 from medmost.features.assignments import store as assignments
-from medmost.features.assignments.service import check_free
+from medmost.features.assignments.service import check_not_assigned_to_other
 from medmost.features.common.service import (
-    code_words,
+    build_record_filter,
+    coded_value_labels,
     deliver,
     field_title,
     kind_title,
-    known_kinds,
     masked_key,
-    narrowing,
+    resolve_kinds,
 )
-from medmost.features.conflicts.grouping import count_alike
+from medmost.features.conflicts.grouping import annotate_similar
 from medmost.features.conflicts.last_edits import last_edits
-from medmost.features.conflicts.restore import DECIDED, former_values
+from medmost.features.conflicts.restore import DECIDED, restorable_sides
 from medmost.features.conflicts.schemas import (
     Conflict,
     ConflictLine,
@@ -43,7 +43,7 @@ from medmost.features.conflicts.schemas import (
     UndoDecision,
     Undone,
 )
-from medmost.i18n.system_titles import titled
+from medmost.i18n.system_titles import apply_system_titles
 from medmost.store.records import conflicts, pairs
 from medmost.store.records.conflicts import Conflict as StoredConflict
 from medmost.store.records.pairs import PairRow
@@ -51,8 +51,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-REASON_LENGTH, LONGEST_PAGE = 500, 1000
-HOW = {
+MAX_REASON_LENGTH, MAX_PAGE_SIZE = 500, 1000
+DECISION_TEXTS = {
     "gosuslugi": ("взято значение Госуслуг", "the Gosuslugi value was chosen"),
     "emias": ("взято значение ЕМИАС", "the EMIAS value was chosen"),
     "value": ("введено новое значение", "a new value was entered"),
@@ -62,17 +62,17 @@ HOW = {
 
 
 async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
-    """Return the conflicts in a given state, up to `LONGEST_PAGE`, for `medmost conflicts list`."""
+    """Return the conflicts in a given state, up to `MAX_PAGE_SIZE`, for `medmost conflicts list`."""
 
     conflict_filter = conflicts.ConflictFilter(
         state=request.state,
-        kinds=known_kinds(app, request.kind) if request.kind else (),
+        kinds=resolve_kinds(app, request.kind) if request.kind else (),
         field=request.field or "",
-        narrowing=narrowing(app, request.clinic, None, request.older),
+        narrowing=build_record_filter(app, request.clinic, None, request.older),
     )
 
     def read(tx: Transaction) -> tuple[list[StoredConflict], dict[int, PairRow]]:
-        stored = conflicts.page(tx, app.context.cipher, conflict_filter, None, LONGEST_PAGE)
+        stored = conflicts.page(tx, app.context.cipher, conflict_filter, None, MAX_PAGE_SIZE)
         return stored, pairs.by_ids(tx, app.context.cipher, {conflict.pair for conflict in stored})
 
     stored, rows = await app.database.read(read)
@@ -101,13 +101,13 @@ async def list_conflict_page(app: App, request: ListConflictPage) -> ConflictPag
     Raises:
         Fatal: MM-CLI-KIND if the kind is unknown.
     """
-    kinds, size = known_kinds(app, request.kind or None), min(request.limit, LONGEST_PAGE)
+    kinds, size = resolve_kinds(app, request.kind or None), min(request.limit, MAX_PAGE_SIZE)
     conflict_filter = conflicts.ConflictFilter(
         state=request.state,
         kinds=kinds,
         field=request.field or "",
         order=request.order,
-        narrowing=narrowing(app, request.clinic, request.assigned_to, request.older),
+        narrowing=build_record_filter(app, request.clinic, request.assigned_to, request.older),
     )
 
     def read(tx: Transaction) -> ConflictPage:
@@ -117,7 +117,7 @@ async def list_conflict_page(app: App, request: ListConflictPage) -> ConflictPag
             conflict_line(app, conflict, rows.get(conflict.pair), request.values) for conflict in page[:size]
         ]
         if request.values:
-            count_alike(tx, app, lines)
+            annotate_similar(tx, app, lines)
         next_cursor = lines[-1].id if len(page) > size else None
         return ConflictPage(rows=lines, count=conflicts.count_matching(tx, conflict_filter), more=next_cursor)
 
@@ -126,7 +126,7 @@ async def list_conflict_page(app: App, request: ListConflictPage) -> ConflictPag
 
 async def list_disputed_fields(app: App, request: ListDisputedFields) -> list[DisputedField]:
     """Return the distinct fields that have conflicts in a given state."""
-    kinds = known_kinds(app, request.kind or None)
+    kinds = resolve_kinds(app, request.kind or None)
     fields = await app.database.read(lambda tx: conflicts.fields_of(tx, request.state, kinds))
     titles = {field: field_title(app, kind, field) for kind, field in reversed(fields)}
     return [DisputedField(field, title) for field, title in sorted(titles.items())]
@@ -151,9 +151,9 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
         result = Conflict(**structs.asdict(line), asked_anew=successor.id if successor else None)
         if row is not None and conflict.state in DECIDED:
             open_conflict = conflicts.get_open(tx, app.context.cipher, conflict.pair, conflict.field)
-            result.former = [] if open_conflict else former_values(app, row.pair, conflict)
+            result.former = [] if open_conflict else restorable_sides(app, row.pair, conflict)
         if request.values:
-            count_alike(tx, app, [result])
+            annotate_similar(tx, app, [result])
             result.reason, result.settled = (
                 conflict.verdict.get("reason"),
                 _baseline_value(row, conflict.field),
@@ -185,7 +185,7 @@ def conflict_line(app: App, conflict: StoredConflict, row: PairRow | None, value
         edits=last_edits(conflict, row, values) if row else {},
         gosuslugi=conflict.gosuslugi if values else UNSET,
         emias=conflict.emias if values else UNSET,
-        codes=code_words(app, conflict.kind).get(conflict.field, {}) if values else UNSET,
+        codes=coded_value_labels(app, conflict.kind).get(conflict.field, {}) if values else UNSET,
     )
 
 
@@ -222,7 +222,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)
     if conflict is None or not (conflict.state == "open" or _superseding_conflict(tx, app, conflict)):
         raise _not_open_error(conflict, request.id)
-    check_free(tx, app, conflict.pair, request)
+    check_not_assigned_to_other(tx, app, conflict.pair, request)
     work = UnitOfWork(tx, app.context, "conflict.resolve", app.context.new_correlation_id())
     work.load([conflict.pair])
     row = work.rows[conflict.pair]
@@ -258,7 +258,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     else:
         decisions.decide(row.pair, conflict.field, chosen)
     how = "leave" if leave else take.value if take else "value"
-    verdict: dict[str, Any] = {"how": how, "reason": request.reason[:REASON_LENGTH]}
+    verdict: dict[str, Any] = {"how": how, "reason": request.reason[:MAX_REASON_LENGTH]}
     if how == "value":
         verdict["value"] = chosen
     if request.undo and (seconds := min(app.config.console.undo_seconds, decisions.MAX_UNDO_SECONDS)):
@@ -337,7 +337,7 @@ def _not_open_error(conflict: StoredConflict | None, id_: int) -> Fatal:
             "MM-CONFLICT-GONE", f"Открытого противоречия {id_} нет", f"there is no open conflict {id_}"
         )
     how = str(conflict.verdict.get("how", ""))
-    ru, en = map(titled, HOW.get(how, (how, how)))
+    ru, en = map(apply_system_titles, DECISION_TEXTS.get(how, (how, how)))
     return Fatal(
         "MM-CONFLICT-GONE",
         f"Противоречие {id_} уже решено ({conflict.decided_by}): {ru}",

@@ -14,7 +14,7 @@ _SEPARATORS: Final = re.compile(r"\s*-\s*|\s+")
 _SCRIPTS: Final = (re.compile("[A-Za-z]"), re.compile("[А-Яа-яЁё]"))
 
 
-def plain_slip(gosuslugi: Any, emias: Any) -> tuple[str, Side | None]:
+def detect_typo(gosuslugi: Any, emias: Any) -> tuple[str, Side | None]:
     """Return the type of typo by which two strings differ, and the side that is correct.
 
     The types are `letters` (mixed Latin and Cyrillic letters), `yo` («е» instead of «ё») and `signs`

@@ -14,7 +14,7 @@ from medmost.auth.roles import RECORDS, WORK, Right
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
 from medmost.features.bulk.schemas import Bulk, ShowBulk
-from medmost.features.common.views import assignments_of, kinds_of, mark_of, record_names
+from medmost.features.common.views import assignments_of, fingerprint_of, kinds_of, record_names
 from medmost.features.conflicts.schemas import (
     Conflict,
     ListConflictPage,
@@ -26,22 +26,22 @@ from medmost.features.conflicts.schemas import (
     UndoDecision,
 )
 from medmost.features.pairs.schemas import Card, ListClinics, ShowCard
-from medmost.i18n.formatting import compared, in_words
+from medmost.i18n.formatting import compared, format_value
 from medmost.i18n.names import Lang
-from medmost.web.filters import PLACES, as_request, choice_of, kept_filters, list_address
-from medmost.web.guards import Asked, page_language
-from medmost.web.params import Id, Ports, asker, by_row
+from medmost.web.filters import MAX_DIGITS, kept_filters, list_address, parse_filters, to_operation_fields
+from medmost.web.guards import WebRequest, page_language
+from medmost.web.params import Id, Ports, current_user, is_htmx_request
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 STATES: Final = ("open", "resolved", "decided", "void")
 
 
-MOST_CHOICES: Final = 200
+MAX_CHOICES: Final = 200
 """The maximum size of a dictionary that a form offers as a list of choices."""
 
 
-FOLLOWED: Final = 30.0
+ROW_POLL_SECONDS: Final = 30.0
 """The number of seconds after a decision during which its list row polls for the result."""
 
 
@@ -51,26 +51,26 @@ SIDES: Final = (("gosuslugi", "emias"), ("emias", "gosuslugi"))
 FILTERS: Final = ("field", "clinic", "older", "whose", "order")
 
 
-def beside(row: dict[str, Any], lang: Lang) -> dict[str, Any]:
+def conflict_context(row: dict[str, Any], lang: Lang) -> dict[str, Any]:
     """Return the template context for a conflict.
 
     If values are included, they are split into segments, with the differences highlighted.
     """
     if "codes" in row:
-        texts = {side: in_words(row[side], row["codes"], lang) for side, _ in SIDES}
+        texts = {side: format_value(row[side], row["codes"], lang) for side, _ in SIDES}
         row["pieces"] = {side: compared(texts[side], texts[other]) for side, other in SIDES}
     return row | {"moved": False}
 
 
 @get("/conflicts", include_in_schema=False, opt=RECORDS)
-async def conflicts(request: Asked, ports: Ports) -> Response[str]:
-    query = choice_of(request, *FILTERS)
-    values, change_marker = asker(request).may(Right.VALUES), await mark_of(ports, "conflicts")
+async def conflicts(request: WebRequest, ports: Ports) -> Response[str]:
+    query = parse_filters(request, *FILTERS)
+    values, change_marker = current_user(request).may(Right.VALUES), await fingerprint_of(ports, "conflicts")
     if query.get("state") not in STATES:
         query["state"] = "open"
-    page = await ports.run(ListConflictPage(**as_request(request, query), values=values))
-    rows = [beside(row, page_language(request)) for row in to_builtins(page.rows)]
-    return screen(
+    page = await ports.run(ListConflictPage(**to_operation_fields(request, query), values=values))
+    rows = [conflict_context(row, page_language(request)) for row in to_builtins(page.rows)]
+    return render_screen(
         request,
         "conflicts.html",
         told=page,
@@ -89,19 +89,19 @@ async def conflicts(request: Asked, ports: Ports) -> Response[str]:
 
 
 async def _render_conflict(
-    request: Asked, ports: ConsolePorts, id_: int, error: MedmostError | None = None, **entered: str
+    request: WebRequest, ports: ConsolePorts, id_: int, error: MedmostError | None = None, **entered: str
 ) -> Response[str]:
     """Render a conflict and its form. If a decision was rejected, `entered` contains the submitted values."""
-    values, query = asker(request).may(Right.VALUES), choice_of(request, *FILTERS)
+    values, query = current_user(request).may(Right.VALUES), parse_filters(request, *FILTERS)
     details = await ports.run(ShowConflict(id=id_, values=values))
     lang = page_language(request)
-    if by_row(request):
-        row = beside(to_builtins(details), lang) | {"moved": details.state != "open"}
+    if is_htmx_request(request):
+        row = conflict_context(to_builtins(details), lang) | {"moved": details.state != "open"}
         row["waits"], row["moving"] = (
             seconds_left(details.undo_until),
             details.record == "behind" and _is_recently_decided(details),
         )
-        return screen(
+        return render_screen(
             request,
             "conflict_row.html",
             row=row,
@@ -112,19 +112,19 @@ async def _render_conflict(
             hands=await assignments_of(ports),
         )
     card = await ports.run(ShowCard(details.pair, values))
-    other_fields = [row for row in fields_of(card, lang) if row[0] != details.field] if values else []
-    return screen(
+    other_fields = [row for row in field_comparisons(card, lang) if row[0] != details.field] if values else []
+    return render_screen(
         request,
         "conflict.html",
-        one=beside(to_builtins(details), lang),
+        one=conflict_context(to_builtins(details), lang),
         fields=other_fields,
-        settled=in_words(details.settled, details.codes or {}, lang) if values else "",
+        settled=format_value(details.settled, details.codes or {}, lang) if values else "",
         card=card,
         values=values,
         trouble=error,
         entered=entered,
         asked=query,
-        choices=choices_of(card.codes.get(details.field, {}), lang),
+        choices=code_choices(card.codes.get(details.field, {}), lang),
         names=await record_names(request, ports, [details.pair]),
         hands=await assignments_of(ports),
         undo=await last_decision(request, ports) or undo_offer(details, kept_filters(query)),
@@ -133,7 +133,7 @@ async def _render_conflict(
 
 def _is_recently_decided(details: Conflict) -> bool:
     """Return whether the list row should still poll for the result of the decision."""
-    return time.time() - max(details.decided_at or 0, details.undo_until or 0) < FOLLOWED
+    return time.time() - max(details.decided_at or 0, details.undo_until or 0) < ROW_POLL_SECONDS
 
 
 def seconds_left(until: float | None) -> int:
@@ -160,35 +160,35 @@ def bulk_undo_offer(bulk: Bulk) -> dict[str, Any] | None:
     return {"page": f"/bulk/{bulk.id}/undo", "seconds": remaining_seconds} if remaining_seconds else None
 
 
-async def last_decision(request: Asked, ports: ConsolePorts) -> dict[str, Any] | None:
+async def last_decision(request: WebRequest, ports: ConsolePorts) -> dict[str, Any] | None:
     """Return the undo offer for the single or bulk decision that redirected to this page, if any."""
 
     def query_id(name: str) -> int | None:
         text = request.query_params.get(name, "")
-        return int(text) if text.isascii() and text.isdigit() and len(text) < PLACES else None
+        return int(text) if text.isascii() and text.isdigit() and len(text) < MAX_DIGITS else None
 
     try:
         if (bulk := query_id("bulk")) is not None:
             preview = await ports.run(ShowBulk(bulk))
             return bulk_undo_offer(preview)
         if (conflict := query_id("undo")) is not None:
-            filters = kept_filters(choice_of(request, *FILTERS))
+            filters = kept_filters(parse_filters(request, *FILTERS))
             return undo_offer(await ports.run(ShowConflict(id=conflict)), filters)
     except MedmostError:  # the ID does not exist, for example in a manually edited URL
         return None
     return None
 
 
-def choices_of(codes: dict[str, str], lang: Lang) -> list[tuple[str, str]]:
+def code_choices(codes: dict[str, str], lang: Lang) -> list[tuple[str, str]]:
     """Return the allowed values of a coded field with their labels, or nothing if there are too many."""
     return (
-        [(value, in_words(code, codes, lang)) for code, value in codes.items()]
-        if len(codes) <= MOST_CHOICES
+        [(value, format_value(code, codes, lang)) for code, value in codes.items()]
+        if len(codes) <= MAX_CHOICES
         else []
     )
 
 
-def fields_of(card: Card, lang: Lang) -> list[tuple[str, str, Any, Any]]:
+def field_comparisons(card: Card, lang: Lang) -> list[tuple[str, str, Any, Any]]:
     """Return each field's name, baseline and both values in segments, omitting fields that have no value."""
     rows = []
     for name in card.fields:
@@ -196,7 +196,7 @@ def fields_of(card: Card, lang: Lang) -> list[tuple[str, str, Any, Any]]:
         baseline = (card.sides["emias"].settled or {}).get(name)
         if (gosuslugi, emias, baseline) != (None, None, None):
             gosuslugi_text, emias_text, baseline_text = (
-                in_words(value, card.codes.get(name, {}), lang) for value in (gosuslugi, emias, baseline)
+                format_value(value, card.codes.get(name, {}), lang) for value in (gosuslugi, emias, baseline)
             )
             rows.append(
                 (
@@ -210,12 +210,12 @@ def fields_of(card: Card, lang: Lang) -> list[tuple[str, str, Any, Any]]:
 
 
 @get("/conflicts/{id_:int}", include_in_schema=False, opt=RECORDS)
-async def conflict(request: Asked, ports: Ports, id_: Id) -> Response[str]:
+async def conflict(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
     return await _render_conflict(request, ports, id_)
 
 
 @post("/conflicts/{id_:int}", include_in_schema=False, opt=WORK, status_code=200)
-async def resolve(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
+async def resolve(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Resolve a conflict. If another user has already resolved it, display that user's decision."""
     form = await request.form()
     choice, field = str(form.get("answer", "")), str(form.get("field", ""))
@@ -237,19 +237,21 @@ async def resolve(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redi
         await ports.run(decision)
     except MedmostError as error:
         return await _render_conflict(request, ports, id_, error, answer=choice, value=value, reason=reason)
-    if by_row(request):
+    if is_htmx_request(request):
         return await _render_conflict(request, ports, id_)
-    query = choice_of(request, *FILTERS)
+    query = parse_filters(request, *FILTERS)
     next_id = await _next_conflict(request, ports, id_, query) if form.get("then") == "next" else None
     page = "/conflicts" if next_id is None else f"/conflicts/{next_id}"
     return Redirect(page + list_address(query, said="resolved", undo=id_), status_code=303)
 
 
-async def _next_conflict(request: Asked, ports: ConsolePorts, id_: int, query: dict[str, Any]) -> int | None:
+async def _next_conflict(
+    request: WebRequest, ports: ConsolePorts, id_: int, query: dict[str, Any]
+) -> int | None:
     """Return the ID of the next open conflict in the list that is not assigned to another user."""
-    username, assignments = asker(request).name, await assignments_of(ports)
+    username, assignments = current_user(request).name, await assignments_of(ports)
     assigned_to_others = {pair for pair, assignment in assignments.items() if assignment.person != username}
-    filters, after = as_request(request, query | {"state": "open"}), id_
+    filters, after = to_operation_fields(request, query | {"state": "open"}), id_
     while True:
         page = await ports.run(ListConflictPage(**filters | {"after": after}))
         next_id = next((row.id for row in page.rows if row.pair not in assigned_to_others), None)
@@ -259,7 +261,7 @@ async def _next_conflict(request: Asked, ports: ConsolePorts, id_: int, query: d
 
 
 @post("/conflicts/{id_:int}/alike", include_in_schema=False, opt=WORK, status_code=200)
-async def resolve_alike(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
+async def resolve_alike(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Apply one decision to a conflict and all similar conflicts."""
     take = str((await request.form()).get("take", ""))
     try:
@@ -270,25 +272,25 @@ async def resolve_alike(request: Asked, ports: Ports, id_: Id) -> Response[str] 
         return await _render_conflict(request, ports, id_, error)
     if bulk.state == "proposed":
         return Redirect(f"/bulk/{bulk.id}?said=proposed", status_code=303)
-    query = choice_of(request, *FILTERS)
+    query = parse_filters(request, *FILTERS)
     return Redirect("/conflicts" + list_address(query, said="alike", bulk=bulk.id), status_code=303)
 
 
 @post("/conflicts/{id_:int}/undo", include_in_schema=False, opt=WORK, status_code=200)
-async def undo(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
+async def undo(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Undo a decision and reopen the conflict."""
     try:
         await ports.run(UndoDecision(id_))
     except MedmostError as error:
         return await _render_conflict(request, ports, id_, error)
-    if by_row(request):
+    if is_htmx_request(request):
         return await _render_conflict(request, ports, id_)
-    query = choice_of(request, *FILTERS)
+    query = parse_filters(request, *FILTERS)
     return Redirect(f"/conflicts/{id_}{list_address(query, said='undone')}", status_code=303)
 
 
 @post("/conflicts/{id_:int}/restore", include_in_schema=False, opt=WORK, status_code=200)
-async def restore(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
+async def restore(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Restore the value of one system that the decision replaced."""
     form = await request.form()
     take, reason = str(form.get("answer", "")), str(form.get("reason", ""))
@@ -296,7 +298,7 @@ async def restore(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redi
         await ports.run(RestoreValue(id=id_, take=take, reason=reason))
     except MedmostError as error:
         return await _render_conflict(request, ports, id_, error, reason=reason)
-    if by_row(request):
+    if is_htmx_request(request):
         return await _render_conflict(request, ports, id_)
-    query = choice_of(request, *FILTERS)
+    query = parse_filters(request, *FILTERS)
     return Redirect(f"/conflicts/{id_}{list_address(query, said='restored')}", status_code=303)

@@ -11,7 +11,7 @@ from msgspec import Meta, Struct
 from medmost.features.dead_letters.schemas import DropDead, RetryDead
 from medmost.operations.base import Short
 from medmost.web.params import Ports
-from medmost.web.responses import described
+from medmost.web.responses import route_options
 
 
 class DeadLetterIds(Struct, forbid_unknown_fields=True):
@@ -21,7 +21,7 @@ class DeadLetterIds(Struct, forbid_unknown_fields=True):
 @post(
     "/api/v1/dead/{act:str}",
     status_code=200,
-    **described(RetryDead, "work", summary="Retry or drop the specified dead letters"),
+    **route_options(RetryDead, "work", summary="Retry or drop the specified dead letters"),
 )
 async def dead_act(
     ports: Ports, act: Annotated[str, PathParameter(pattern="^(retry|drop)$")], data: JSONBody[DeadLetterIds]

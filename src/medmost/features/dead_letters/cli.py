@@ -8,29 +8,33 @@ import typer
 
 from medmost.features.dead_letters.schemas import DropDead, ListDead, RetryDead
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, kind_label, named, table, words
+from medmost.terminal.formatting import at, display_name, kind_label, table, translations
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
-from medmost.terminal.output import out, say, tell
+from medmost.terminal.output import localized, out, print_localized
 
 
-def dead_deliveries(rows: list[dict[str, Any]]) -> None:
+def print_dead_letters(rows: list[dict[str, Any]]) -> None:
     """Print a table of dead letters."""
     if not rows:
-        tell("Всё доставлено", "All was delivered")
+        print_localized("Всё доставлено", "All was delivered")
         return
-    labels = words()
+    labels = translations()
     delivery_table = table(
-        say("номер", "id"), labels["record"], say("куда", "to"), say("с", "since"), labels["why"]
+        localized("номер", "id"),
+        labels["record"],
+        localized("куда", "to"),
+        localized("с", "since"),
+        labels["why"],
     )
     for row in rows:
-        reason = say(
+        reason = localized(
             f"{row['reason']}, попыток {row['attempts']}", f"{row['reason']}, {row['attempts']} tries"
         )
         key = f"{kind_label(row)} {row.get('key') or ''}".strip()
-        delivery_table.add_row(row["id"], key, named(row["side"]), at(row["since"]), reason)
+        delivery_table.add_row(row["id"], key, display_name(row["side"]), at(row["since"]), reason)
     out.print(delivery_table)
     ru = "Отправить снова: medmost dead retry НОМЕР; оставить как есть: medmost dead drop НОМЕР"
-    tell(ru, "To send again: medmost dead retry ID; to leave it as it is: medmost dead drop ID")
+    print_localized(ru, "To send again: medmost dead retry ID; to leave it as it is: medmost dead drop ID")
 
 
 dead_app = typer.Typer(no_args_is_help=True, help="Доставки, которым не помогли 72 часа ожидания")
@@ -42,7 +46,7 @@ def dead_list(
 ) -> None:
     """Что не доставлено за 72 часа."""
     request = ListDead(kind=kind, clinic=clinic, older=older)
-    ask(config, request, json, at_terminal=dead_deliveries)
+    ask(config, request, json, at_terminal=print_dead_letters)
 
 
 @dead_app.command("retry")

@@ -5,7 +5,13 @@ from __future__ import annotations
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.states import DeliveryState
-from medmost.features.common.service import deliver, kind_title, known_kinds, masked_key, narrowing
+from medmost.features.common.service import (
+    build_record_filter,
+    deliver,
+    kind_title,
+    masked_key,
+    resolve_kinds,
+)
 from medmost.features.dead_letters.schemas import CountDead, Dead, DropDead, ListDead, RetryDead
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
@@ -20,8 +26,8 @@ async def list_dead(app: App, request: ListDead) -> list[Dead]:
     pair are never split across pages.
     """
 
-    kinds = known_kinds(app, request.kind) if request.kind else []
-    record_filter = narrowing(app, request.clinic, request.assigned_to, request.older)
+    kinds = resolve_kinds(app, request.kind) if request.kind else []
+    record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
 
     def read(tx: Transaction) -> list[Dead]:
         # Fetch one extra row, because a pair can have a dead letter for each side.
@@ -50,25 +56,25 @@ async def list_dead(app: App, request: ListDead) -> list[Dead]:
 
 async def count_dead(app: App, request: CountDead) -> int:
     """Return the number of dead letters that match the filters."""
-    kinds = known_kinds(app, request.kind or None)
-    record_filter = narrowing(app, request.clinic, request.assigned_to, request.older)
+    kinds = resolve_kinds(app, request.kind or None)
+    record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
     return await app.database.read(lambda tx: deliveries.count_dead(tx, kinds, record_filter))
 
 
 async def retry_dead(app: App, request: RetryDead) -> dict[str, list[str]]:
     """Make the specified dead letters due again and start delivery."""
-    await app.database.write(lambda tx: end_waiting(tx, app, request.ids, request.actor, drop=False))
+    await app.database.write(lambda tx: retry_or_drop(tx, app, request.ids, request.actor, drop=False))
     await deliver(app)
     return {"retried": request.ids}
 
 
 async def drop_dead(app: App, request: DropDead) -> dict[str, list[str]]:
     """Drop the specified dead letters without updating the target system."""
-    await app.database.write(lambda tx: end_waiting(tx, app, request.ids, request.actor, drop=True))
+    await app.database.write(lambda tx: retry_or_drop(tx, app, request.ids, request.actor, drop=True))
     return {"dropped": request.ids}
 
 
-def end_waiting(tx: Transaction, app: App, ids: list[str], actor: str, *, drop: bool) -> None:
+def retry_or_drop(tx: Transaction, app: App, ids: list[str], actor: str, *, drop: bool) -> None:
     """Retry or drop dead letters in the caller's transaction. All IDs are validated before any write."""
     work = UnitOfWork(tx, app.context, "dead.drop" if drop else "dead.retry")
     for row in _load_dead_letters(work, ids):

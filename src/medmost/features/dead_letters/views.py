@@ -7,31 +7,34 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import RECORDS, WORK
 from medmost.features.bulk.schemas import ProposeBulk
-from medmost.features.common.views import assignments_of, kinds_of, mark_of, record_names
+from medmost.features.common.views import assignments_of, fingerprint_of, kinds_of, record_names
 from medmost.features.dead_letters.schemas import CountDead, DropDead, ListDead, RetryDead
 from medmost.features.pairs.schemas import ListClinics
-from medmost.web.filters import as_request, choice_of
-from medmost.web.guards import Asked
-from medmost.web.params import A_PAGE, Ports
-from medmost.web.rendering import screen
+from medmost.web.filters import parse_filters, to_operation_fields
+from medmost.web.guards import WebRequest
+from medmost.web.params import LIST_PAGE_SIZE, Ports
+from medmost.web.rendering import render_screen
 
 
 @get("/dead", include_in_schema=False, opt=RECORDS)
-async def dead(request: Asked, ports: Ports) -> Response[str]:
-    query, change_marker = choice_of(request, "clinic", "older", "whose"), await mark_of(ports, "dead")
+async def dead(request: WebRequest, ports: Ports) -> Response[str]:
+    query, change_marker = (
+        parse_filters(request, "clinic", "older", "whose"),
+        await fingerprint_of(ports, "dead"),
+    )
     query.pop("state", None)
-    filters = as_request(request, query)
-    rows = await ports.run(ListDead(**filters, limit=A_PAGE))
+    filters = to_operation_fields(request, query)
+    rows = await ports.run(ListDead(**filters, limit=LIST_PAGE_SIZE))
     filters.pop("after", None)
-    next_cursor = rows[-1].pair if len(rows) >= A_PAGE else None
-    return screen(
+    next_cursor = rows[-1].pair if len(rows) >= LIST_PAGE_SIZE else None
+    return render_screen(
         request,
         "dead.html",
         rows=rows,
         count=await ports.run(CountDead(**filters)),
         more=next_cursor,
         mark=change_marker,
-        names=await record_names(request, ports, [row.pair for row in rows[:A_PAGE]]),
+        names=await record_names(request, ports, [row.pair for row in rows[:LIST_PAGE_SIZE]]),
         asked=query,
         kinds=await kinds_of(ports),
         clinics=await ports.run(ListClinics()),
@@ -40,7 +43,7 @@ async def dead(request: Asked, ports: Ports) -> Response[str]:
 
 
 @post("/dead", include_in_schema=False, opt=WORK, status_code=303)
-async def dead_act(request: Asked, ports: Ports) -> Redirect:
+async def dead_act(request: WebRequest, ports: Ports) -> Redirect:
     """Retry or drop the selected dead letters."""
     form = await request.form()
     ids, drop = [str(id_) for id_ in form.getall("id", [])], form.get("act") == "drop"

@@ -19,37 +19,37 @@ from medmost.domain.states import DocumentState
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.documents import signing_queue
 from medmost.features.documents.cda.parse import whose
-from medmost.features.documents.drafts import Drafts
-from medmost.features.documents.imported import OtherPatient, check_file, take_over
+from medmost.features.documents.drafts import DraftBuilder
+from medmost.features.documents.imported import WrongPatient, check_file, import_signed_file
 from medmost.features.documents.remd import blocked_organizations, outcomes
-from medmost.features.documents.remd.outcomes import RegisteredRecords, shown
-from medmost.features.documents.remd.reconcile import RegisterCheck
+from medmost.features.documents.remd.outcomes import RegisteredRecords, as_observation
+from medmost.features.documents.remd.reconcile import RegistryComparison
 from medmost.features.documents.remd.registration import Registration
-from medmost.features.documents.retry_rejected import RefusedRecords
+from medmost.features.documents.retry_rejected import RejectedRecords
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.systems.channels import RegisterDifference
+from medmost.systems.channels import RegistryDifference
 from medmost.systems.contract import Accepted, Cursor, HandsOverDocuments, Page, Unready, Write
-from medmost.systems.signing.signer import Signer, ask_doctor
+from medmost.systems.signing.signer import Signer, request_doctor_signature
 
-LOOK_AGAIN = 300.0
+SIGNATURE_POLL_SECONDS = 300.0
 """Seconds between polls for the doctor's signature."""
-LONGEST = 3600.0
+MAX_WAIT_SECONDS = 3600.0
 """The maximum length of one wait, in seconds. A longer `patience` timeout is split into several waits."""
 
 
-class Documents:
+class RemdChannel:
     """A `medmost.systems.channels.KindChannel` backed by the signing queue and РЭМД."""
 
     def __init__(
         self,
         context: Context,
         database: Database,
-        drafts: Drafts,
+        drafts: DraftBuilder,
         signer: Signer,
         doctor_command: Sequence[str] = (),
         registration: Registration | None = None,
@@ -62,7 +62,7 @@ class Documents:
         self._signer, self._doctor_command = signer, doctor_command
         self._registration, self._emias, self._gost_only = registration, emias, gost_only
         self._registered = RegisteredRecords(context, database)
-        self._rejected = RefusedRecords(context, database, drafts)
+        self._rejected = RejectedRecords(context, database, drafts)
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         """Yield one empty page to complete the polling cycle.
@@ -70,9 +70,9 @@ class Documents:
         Before that, retry rejected records whose document has changed, and search for lost РЭМД responses.
         """
         if self._emias is None:
-            await self._rejected.try_changed(kind)
+            await self._rejected.retry_changed(kind)
         if self._registration is not None:
-            await self._registration.look_for_unanswered(kind)
+            await self._registration.search_unconfirmed(kind)
         yield Page((), {})
 
     def everything(self, kind: str) -> AsyncIterator[Page]:
@@ -84,25 +84,27 @@ class Documents:
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:
-        observation = await self._registered.made_by(kind, origin) if origin else None
+        observation = await self._registered.find_by_origin(kind, origin) if origin else None
         return [observation] if observation is not None else []
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
-        raise not_cancelled()
+        raise cannot_cancel_error()
 
     async def write(self, write: Write) -> Observation | Accepted | Unready:
         """Create or load the document file, collect the signatures and submit it.
 
-        Errors from `signing_queue.take_up`, the signer and РЭМД propagate to the caller.
+        Errors from `signing_queue.get_or_create_document`, the signer and РЭМД propagate to the caller.
         """
         if self._emias is not None:
             return await self._write_from_emias(self._emias, write)
         self._check_certificate()
         document = await self._database.write(
-            partial(signing_queue.take_up, context=self._context, drafts=self._drafts, write=write)
+            partial(
+                signing_queue.get_or_create_document, context=self._context, drafts=self._drafts, write=write
+            )
         )
         if document is None and write.ref is not None:
-            raise not_cancelled()
+            raise cannot_cancel_error()
         if document is None:
             return Unready(WaitReason.FINAL)
         if document.contents.by_doctor is None:
@@ -120,7 +122,7 @@ class Documents:
         def load(tx: Transaction) -> tuple[PairRow, StoredDocument | None]:
             row = signing_queue.row_of(tx, self._context, write)
             versions = documents.of_pair(tx, self._context.cipher, row.pair.id)
-            return row, signing_queue.unanswered_of(versions)
+            return row, signing_queue.latest_unconfirmed(versions)
 
         row, document = await self._database.read(load)
         if document is None:
@@ -128,11 +130,11 @@ class Documents:
             if signed is not None:
                 checked = await asyncio.to_thread(check_file, signed, gost_only=self._gost_only)
                 import_file = partial(
-                    take_over, context=self._context, drafts=self._drafts, row=row, checked=checked
+                    import_signed_file, context=self._context, drafts=self._drafts, row=row, checked=checked
                 )
                 try:
                     imported = await self._database.write(import_file)
-                except OtherPatient:  # a response about the wrong record quarantines the pair
+                except WrongPatient:  # a response about the wrong record quarantines the pair
                     return Observation(
                         side=Side.GOSUSLUGI, kind=write.kind, ref="", version=0, doc=None, origin=""
                     )
@@ -140,7 +142,7 @@ class Documents:
                     raise imported
                 document = imported
         if document is None:
-            return Unready(WaitReason.SIGNATURE, LOOK_AGAIN)
+            return Unready(WaitReason.SIGNATURE, SIGNATURE_POLL_SECONDS)
         return await self._countersign_and_submit(document, write)
 
     async def _countersign_and_submit(
@@ -151,7 +153,7 @@ class Documents:
             signature = await self._signer.sign_cms(document.contents.file)
             document = await self._database.write(
                 partial(
-                    signing_queue.complete,
+                    signing_queue.add_organization_signature,
                     context=self._context,
                     document=document,
                     by_organization=signature,
@@ -161,11 +163,11 @@ class Documents:
             return Unready(WaitReason.REGISTRY)
         return await self._submit(self._registration, document, write)
 
-    async def compare_with_register(self, kind: str) -> list[RegisterDifference]:
+    async def compare_with_register(self, kind: str) -> list[RegistryDifference]:
         """Return the documents that РЭМД has lost, and those that it has but medmost did not send."""
         if self._registration is None:
             return []
-        check = RegisterCheck(self._context, self._database, self._registration.remd)
+        check = RegistryComparison(self._context, self._database, self._registration.remd)
         return await check.compare(kind, self._drafts.editions_of(kind))
 
     async def register_again(self, kind: str, ref: str) -> bool:
@@ -197,44 +199,46 @@ class Documents:
         if unconfirmed and document.contents.taken and remaining_seconds > 0:
             if not outdated:
                 update_key = partial(
-                    outcomes.still_expected, context=self._context, document=document, write=write
+                    outcomes.update_write_key, context=self._context, document=document, write=write
                 )
                 await self._database.write(update_key)
             return _wait_for_registry(remaining_seconds, outdated=outdated)
-        response = await registration.look_for(document) if unconfirmed else None
+        response = await registration.find_document(document) if unconfirmed else None
         if response is None:
             reserve_attempt = partial(
-                blocked_organizations.take_turn,
+                blocked_organizations.reserve_probe,
                 organization=whose(document.contents.file)[0],
                 now=self._context.clock.now(),
             )
-            if await self._database.read(blocked_organizations.stopped) and (
+            if await self._database.read(blocked_organizations.active_blocks) and (
                 wait_seconds := await self._database.write(reserve_attempt)
             ):
                 return Unready(WaitReason.ORGANIZATION, wait_seconds)
-            response = await registration.hand_in(document, None if outdated else write)
-        record_response = partial(outcomes.note, context=self._context, document=document, answer=response)
+            response = await registration.submit_document(document, None if outdated else write)
+        record_response = partial(
+            outcomes.store_response, context=self._context, document=document, answer=response
+        )
         updated = await self._database.write(record_response)
         if response.what == "taken":
             return _wait_for_registry(timeout_seconds, outdated=outdated)
         if response.what == "stopped":
-            return Unready(WaitReason.ORGANIZATION, blocked_organizations.FIRST_TRY)
+            return Unready(WaitReason.ORGANIZATION, blocked_organizations.FIRST_PROBE_SECONDS)
         if outdated and response.what == "registered":
             raise Stale("MM-SYS-STALE", "РЭМД: есть более новый документ", "РЭМД has a newer document")
         if outdated:
             return Unready(WaitReason.REGISTRY, 1.0)
         if response.error is not None:
             raise response.error
-        return shown(updated or document)
+        return as_observation(updated or document)
 
     async def _sign_with_command(self, document: StoredDocument) -> StoredDocument | Unready:
         """Request the doctor's signature from `doctor_command`, or return the reason to wait for it."""
         if not self._doctor_command:
             return Unready(WaitReason.SIGNATURE)
         contents = document.contents
-        signature = await ask_doctor(self._doctor_command, contents.file, contents.doctor)
+        signature = await request_doctor_signature(self._doctor_command, contents.file, contents.doctor)
         if signature is None:
-            return Unready(WaitReason.SIGNATURE, LOOK_AGAIN)
+            return Unready(WaitReason.SIGNATURE, SIGNATURE_POLL_SECONDS)
         signed = await signing_queue.sign(
             self._database, self._context, document, signature, "doctor_command", gost_only=self._gost_only
         )
@@ -248,7 +252,7 @@ class Documents:
                 "MM-SYS-SIGNER",
                 "срок действия сертификата организации истёк: замените его",
                 "the organization's certificate has expired; replace it",
-                retry_after=LOOK_AGAIN,
+                retry_after=SIGNATURE_POLL_SECONDS,
                 arrived=False,
             )
 
@@ -258,11 +262,11 @@ def _wait_for_registry(seconds: float, *, outdated: bool) -> Accepted | Unready:
 
     `outdated` means that the pending response is for an older document, which must be resolved first.
     """
-    seconds = min(seconds, LONGEST)
+    seconds = min(seconds, MAX_WAIT_SECONDS)
     return Unready(WaitReason.REGISTRY, seconds) if outdated else Accepted(seconds)
 
 
-def not_cancelled() -> Refused:
+def cannot_cancel_error() -> Refused:
     """Return the error for a document that stays registered although its record is canceled or deleted."""
     ru = "документ зарегистрирован, а его запись отменена или удалена: обратитесь к оператору РЭМД"
     en = "the document is registered, but its record was canceled or deleted; contact the РЭМД operator"

@@ -11,9 +11,9 @@ import typer
 from medmost.features.documents.schemas import CheckDocuments, ListDocuments, ShowDocument, SignDocument
 from medmost.features.pairs.schemas import FindPairs
 from medmost.terminal.execute import act, ask, finish, perform
-from medmost.terminal.formatting import at, in_words, table
+from medmost.terminal.formatting import at, table, terminal_name
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
-from medmost.terminal.output import err, lang, out, say, tell
+from medmost.terminal.output import err, lang, localized, out, print_localized
 
 app = typer.Typer()
 
@@ -51,7 +51,7 @@ def check(
     json: Json = False,
 ) -> None:
     """Чего не хватает записям для документов. Ничего не сохраняется и не отправляется. Код 1, если есть."""
-    ask(config, CheckDocuments(kind=kind, limit=limit), json, show_lacks)
+    ask(config, CheckDocuments(kind=kind, limit=limit), json, show_missing_data)
 
 
 @app.command("show")
@@ -67,7 +67,7 @@ def show_(
     """Файл документа, или каким он был бы у записи: ничего не отправляется. 1 — записи чего-то не хватает."""
     if key is None and not what.isdecimal():
         raise typer.BadParameter(
-            say("нужен номер документа либо ТИП и КЛЮЧ", "specify either an ID, or KIND and KEY")
+            localized("нужен номер документа либо ТИП и КЛЮЧ", "specify either an ID, or KIND and KEY")
         )
     request = ShowDocument(id=int(what)) if key is None else ShowDocument(kind=what, key=key)
     code, response = perform(config, request)
@@ -104,22 +104,22 @@ def sign(
 def show(response: dict[str, Any]) -> None:
     for block in response["stopped"]:
         since = at(block["since"])
-        message = say(
+        message = localized(
             "РЭМД не принимает документы организации", "РЭМД is rejecting all documents of organization"
         )
         out.print(f"{message} {block['organization']}: {block['code']} ({since})", style="red")
     if withheld := response["withheld"]:
         out.print(
-            say(
+            localized(
                 f"Согласие отозвано, файлы не выдаются: {withheld}",
                 f"Consent withdrawn, files withheld: {withheld}",
             )
         )
     if not response["rows"]:
-        tell("Таких документов нет", "no matching documents")
+        print_localized("Таких документов нет", "no matching documents")
         return
     has_numbers = any(row["emdr_id"] for row in response["rows"])
-    titles = say("Документ|Запись|Врач|Составлен", "Document|Record|Doctor|Created").split("|")
+    titles = localized("Документ|Запись|Врач|Составлен", "Document|Record|Doctor|Created").split("|")
     output = table("ID", *titles, *(["РЭМД"] if has_numbers else []))
     for row in response["rows"]:
         name = f"{row['edition_name'][lang()]} ({row['edition']})"
@@ -128,15 +128,15 @@ def show(response: dict[str, Any]) -> None:
     out.print(output)
 
 
-def show_lacks(response: dict[str, Any]) -> None:
+def show_missing_data(response: dict[str, Any]) -> None:
     valid, invalid = response["whole"], response["lacking"]
-    tell(
+    print_localized(
         f"Документы готовы у {valid} записей, не хватает данных у {invalid}",
         f"{valid} records can become documents, {invalid} have missing data",
     )
-    output = table(*say("Записей|Тип данных|Чего нет", "Records|Data type|Missing data").split("|"))
+    output = table(*localized("Записей|Тип данных|Чего нет", "Records|Data type|Missing data").split("|"))
     for row in response["lacks"]:
-        output.add_row(str(row["records"]), in_words(row["kind"]), row["why"][lang()])
+        output.add_row(str(row["records"]), terminal_name(row["kind"]), row["why"][lang()])
     if response["lacks"]:
         out.print(output)
     for warning in response["warnings"]:

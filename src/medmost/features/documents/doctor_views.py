@@ -22,10 +22,10 @@ from medmost.features.documents.cda.preview import read_preview
 from medmost.features.documents.schemas import ListDocuments, ShowDocument, SignDocument
 from medmost.features.documents.views import read_signature
 from medmost.i18n.texts import TEXTS
-from medmost.web.guards import Asked
-from medmost.web.params import Ports, asker
+from medmost.web.guards import WebRequest
+from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 MAX_BATCH: Final = 100
 OVERDUE_AFTER_SECONDS: Final = 86_400
@@ -40,19 +40,19 @@ class UploadResult(msgspec.Struct, frozen=True):
     error: MedmostError | None
 
 
-def _snils(request: Asked) -> str:
-    if snils := asker(request).snils:
+def _snils(request: WebRequest) -> str:
+    if snils := current_user(request).snils:
         return snils
     raise Fatal("MM-USER-SNILS", TEXTS["ru"]["signing_no_snils"], TEXTS["en"]["signing_no_snils"])
 
 
 async def _render(
-    request: Asked,
+    request: WebRequest,
     ports: ConsolePorts,
     results: Sequence[UploadResult] = (),
     error: MedmostError | None = None,
 ) -> Response[str]:
-    snils = asker(request).snils
+    snils = current_user(request).snils
     queue = (await ports.run(ListDocuments(doctor=snils, limit=MAX_BATCH + 1))).rows if snils else []
     rows = []
     for line in queue[:MAX_BATCH]:
@@ -62,7 +62,7 @@ async def _render(
             continue
         rows.append((line, read_preview(document.file.encode())))
     cutoff = time.time() - OVERDUE_AFTER_SECONDS
-    return screen(
+    return render_screen(
         request,
         "signing.html",
         rows=rows,
@@ -74,13 +74,13 @@ async def _render(
 
 
 @get("/signing", include_in_schema=False, opt=_OWN_DOCUMENTS)
-async def signing(request: Asked, ports: Ports) -> Response[str]:
+async def signing(request: WebRequest, ports: Ports) -> Response[str]:
     """List the doctor's unsigned documents with their previews, oldest first."""
     return await _render(request, ports)
 
 
 @get("/signing/archive", include_in_schema=False, opt=_OWN_DOCUMENTS)
-async def archive(request: Asked, ports: Ports) -> Response[bytes] | Response[str]:
+async def archive(request: WebRequest, ports: Ports) -> Response[bytes] | Response[str]:
     """Download the selected documents as a ZIP archive. Each file is named after its document's ID."""
     snils, content = _snils(request), io.BytesIO()
     ids = {int(text) for text in request.query_params.getall("id", []) if _DOCUMENT_ID.fullmatch(text)}
@@ -97,7 +97,7 @@ async def archive(request: Asked, ports: Ports) -> Response[bytes] | Response[st
 
 
 @post("/signing", include_in_schema=False, opt=_OWN_DOCUMENTS, status_code=200)
-async def upload(request: Asked, ports: Ports) -> Response[str]:
+async def upload(request: WebRequest, ports: Ports) -> Response[str]:
     """Accept many signatures, and report the result for each file. A bad file does not affect others."""
     snils = _snils(request)
     files = [item for item in (await request.form()).getall("signature", []) if isinstance(item, UploadFile)]

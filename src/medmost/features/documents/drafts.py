@@ -15,16 +15,16 @@ from medmost.domain.record import Fields, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.documents.cda.editions import Edition, edition_of
 from medmost.features.documents.cda.parse import creation_time
-from medmost.features.documents.cda.render import Lack, as_time, codes_used, render
+from medmost.features.documents.cda.render import DataProblem, as_time, codes_used, render
 from medmost.features.documents.cda.template_data import (
     DocumentNumber,
-    Holder,
+    PolicyHolder,
     document_data,
     document_titles,
-    head_of,
+    parent_oid,
 )
 from medmost.features.documents.cda.times import parse_timestamp
-from medmost.features.documents.dictionaries.loader import DictionaryShelf
+from medmost.features.documents.dictionaries.loader import DictionaryCache
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL, EditionCatalog
 from medmost.store.channels import documents
@@ -41,7 +41,7 @@ EDITIONS: Final[Mapping[str, Sequence[str]]] = {
 _PREVIOUS_EDITIONS: Final = ("75", "110")
 """Older editions, which are used only if the newer ones are hidden from citizens or cannot be registered."""
 
-ROLES: Final = "1.2.643.5.1.13.13.99.2.368"
+SIGNER_ROLES_OID: Final = "1.2.643.5.1.13.13.99.2.368"
 """The OID of the dictionary of signer roles."""
 _DOCTOR_NAME_FIELDS: Final = ("doctor_last_name", "doctor_first_name", "doctor_patronymic")
 
@@ -54,12 +54,12 @@ class Draft(msgspec.Struct, frozen=True):
     body: bytes
     doctor: str
     doctor_name: str
-    lacks: tuple[Lack, ...]
+    lacks: tuple[DataProblem, ...]
     ready: bool  # the record is final, so its document can be signed
     cancels: bool  # this version cancels a registered document
 
 
-class Drafts:
+class DraftBuilder:
     """A builder of document files for the editions configured in this installation.
 
     Args:
@@ -76,11 +76,11 @@ class Drafts:
         *,
         samples: bool = True,
     ) -> None:
-        self.shelf = DictionaryShelf()
+        self.shelf = DictionaryCache()
         self.editions = editions
         self._context, self._systems, self._configured = context, systems or {}, dict(chosen or {})
         # Custom templates were written for the newest editions, and switching would silently bypass them.
-        customized = not all(edition.shipped for edition in editions.values())
+        customized = not all(edition.is_builtin for edition in editions.values())
         self._numbers_by_kind = {
             kind: tuple(number for number in numbers if not (customized and number in _PREVIOUS_EDITIONS))
             for kind, numbers in EDITIONS.items()
@@ -88,7 +88,7 @@ class Drafts:
         self._allow_samples = samples
         self._oids_by_edition: dict[str, set[str]] = {}
         for edition in editions.values():
-            if not edition.shipped:  # report errors in custom templates at startup
+            if not edition.is_builtin:  # report errors in custom templates at startup
                 self._dictionary_oids(edition)
 
     def check_editions(self, tx: Transaction, kinds: Iterable[str]) -> None:
@@ -223,18 +223,20 @@ class Drafts:
             cancels=edition.cancels(record),
         )
 
-    def _date_errors(self, tx: Transaction, edition: Edition, file: bytes) -> tuple[Lack, ...]:
+    def _date_errors(self, tx: Transaction, edition: Edition, file: bytes) -> tuple[DataProblem, ...]:
         """Return the reason why РЭМД would reject the file's date. A custom template can write any date."""
         created = parse_timestamp(creation_time(file))
         if created is None:
             ru = "В дате документа (effectiveTime) нет времени или часового пояса"
-            return (Lack("", ru, "the document date (effectiveTime) has no time or time zone"),)
+            return (DataProblem("", ru, "the document date (effectiveTime) has no time or time zone"),)
         if obstacle := self.catalog(tx).obstacle(edition.number, created.date()):
             ru = f"Редакция {edition.number} не подходит для документа с такой датой: {obstacle[0]}"
-            return (Lack("", ru, f"edition {edition.number} cannot be used for this date: {obstacle[1]}"),)
+            return (
+                DataProblem("", ru, f"edition {edition.number} cannot be used for this date: {obstacle[1]}"),
+            )
         return ()
 
-    def lacks_of(self, tx: Transaction, ids: Iterable[int]) -> dict[int, tuple[Lack, ...]]:
+    def validate_pairs(self, tx: Transaction, ids: Iterable[int]) -> dict[int, tuple[DataProblem, ...]]:
         """Render the documents of these pairs without storing them, and return their validation errors.
 
         Records that are not final yet or have no edition are omitted.
@@ -250,24 +252,26 @@ class Drafts:
     def _kinds(self) -> dict[str, Kind]:
         return {name: mapping.kind for name, mapping in self._context.mappings.items()}
 
-    def holder(self, tx: Transaction, row: PairRow) -> Holder:
+    def holder(self, tx: Transaction, row: PairRow) -> PolicyHolder:
         """Return the patient's current policy. The record itself may refer to a previous policy."""
         context, patient = self._context, row.patient_index
         if patient is None:
-            return Holder("", {})
+            return PolicyHolder("", {})
         indexes = [patient, *sorted(patients.group(tx, patient) - {patient})]
         for index in indexes:
             for policy in context.stored(tx, pairs.ids_of_patient(tx, index, ["policy"])).values():
                 if not policy.pair.closed and policy.pair.emias.now is not None:
-                    return Holder(str(policy.pair.id), policy.pair.emias.now)
-        return Holder("", {})
+                    return PolicyHolder(str(policy.pair.id), policy.pair.emias.now)
+        return PolicyHolder("", {})
 
     def _load_organization(self, tx: Transaction, record: Fields) -> Fields | None:
         """Return the parent organization, or else the subdivision, which has the same identifiers."""
         context, kind = self._context, "organization"
         if kind not in context.mappings:
             return None
-        for oid in dict.fromkeys((head_of(record.get("organization_oid")), record.get("organization_oid"))):
+        for oid in dict.fromkeys(
+            (parent_oid(record.get("organization_oid")), record.get("organization_oid"))
+        ):
             key = context.key_index(context.kind(kind), {"oid": oid})
             ids = pairs.ids_by_keys(tx, kind, [key]).get(key, []) if key else []
             for row in context.stored(tx, ids).values():
@@ -290,7 +294,7 @@ def _no_document_error(ru: str, en: str) -> Refused:
     return Refused(code, text, f"cannot create a document from this record: {en}", said=code, reason=text)
 
 
-def lacking(lacks: Sequence[Lack]) -> Refused:
+def missing_data_error(lacks: Sequence[DataProblem]) -> Refused:
     """Return the error that lists a record's validation errors."""
     ru, en = "; ".join(lack.ru for lack in lacks), "; ".join(lack.en for lack in lacks)
     code, text = "MM-DOC-FIELD", f"Документ не составить. {ru}"

@@ -12,9 +12,9 @@ import msgspec
 
 from medmost.domain.record import Side
 from medmost.domain.stages import Stage
-from medmost.features.documents.cda.render import Lack
+from medmost.features.documents.cda.render import DataProblem
 from medmost.features.documents.dictionaries import store as dictionaries
-from medmost.features.documents.drafts import Drafts
+from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.visibility import document_kinds
 from medmost.features.stages.schemas import DocumentLack, PlannedCounts
 from medmost.store import settings
@@ -22,25 +22,25 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 
-LOOK_SECONDS: Final = 30.0
+CHECK_INTERVAL_SECONDS: Final = 30.0
 AGAIN_SECONDS: Final = 3600.0
 """The cache lifetime. All documents are then rendered again, because a policy or clinic may have changed."""
 MOST: Final = 20_000
 """The maximum number of planned documents to check per data type, newest first."""
-AT_ONCE: Final = 50
-KEPT: Final = "documents.planned"
+BATCH_SIZE: Final = 50
+SETTING_PREFIX: Final = "documents.planned"
 """The prefix of the settings that store each data type's document counts and validation errors."""
 
-Lacks = dict[int, tuple[int, tuple[Lack, ...] | None]]
+ValidationResults = dict[int, tuple[int, tuple[DataProblem, ...] | None]]
 """Pair ID -> its EMIAS version and validation errors (None if the record has no document yet)."""
 
 
 class PlannedDocuments:
     """A background job that validates the planned documents of data types in the `shadow` stage."""
 
-    def __init__(self, engine: Engine, drafts: Drafts) -> None:
+    def __init__(self, engine: Engine, drafts: DraftBuilder) -> None:
         self._engine, self._drafts = engine, drafts
-        self._cache: dict[str, Lacks] = {}
+        self._cache: dict[str, ValidationResults] = {}
         self._cache_cleared_at = 0.0
         self._dictionaries: object = None
 
@@ -49,7 +49,7 @@ class PlannedDocuments:
         while not stop.is_set():
             if document_kinds(self._engine.context) and await leader.leads():
                 await self.look()
-            await self._engine.bell.wait("documents", LOOK_SECONDS)
+            await self._engine.bell.wait("documents", CHECK_INTERVAL_SECONDS)
 
     async def look(self) -> None:
         """Render the documents of new and changed records, and store the updated counts."""
@@ -69,16 +69,18 @@ class PlannedDocuments:
                 if previous.get(id_, (-1,))[0] == version
             }
             unchecked = [id_ for id_ in planned if id_ not in results]
-            for start in range(0, len(unchecked), AT_ONCE):
-                batch = unchecked[start : start + AT_ONCE]
-                errors = await database.read(partial(self._drafts.lacks_of, ids=batch))
+            for start in range(0, len(unchecked), BATCH_SIZE):
+                batch = unchecked[start : start + BATCH_SIZE]
+                errors = await database.read(partial(self._drafts.validate_pairs, ids=batch))
                 results |= {id_: (planned[id_], errors.get(id_)) for id_ in batch}
             self._cache[kind] = results
             if unchecked or len(results) != len(previous):
                 counts = msgspec.json.encode(
                     _summarize(now, [errors for _, errors in results.values()])
                 ).decode()
-                await database.write(partial(settings.set_setting, name=f"{KEPT}.{kind}", value=counts))
+                await database.write(
+                    partial(settings.set_setting, name=f"{SETTING_PREFIX}.{kind}", value=counts)
+                )
 
 
 def _pending_versions(tx: Transaction, kind: str) -> dict[int, int]:
@@ -90,7 +92,7 @@ def _pending_versions(tx: Transaction, kind: str) -> dict[int, int]:
     return dict(tx.execute(query, (kind, Side.GOSUSLUGI.value, MOST)).fetchall())
 
 
-def _summarize(now: float, results: Sequence[tuple[Lack, ...] | None]) -> PlannedCounts:
+def _summarize(now: float, results: Sequence[tuple[DataProblem, ...] | None]) -> PlannedCounts:
     """Summarize validation results as counts and messages, with the most frequent error first."""
     checked = [errors for errors in results if errors is not None]
     error_counts = Counter(lack for errors in checked for lack in set(errors))
@@ -104,5 +106,5 @@ def _summarize(now: float, results: Sequence[tuple[Lack, ...] | None]) -> Planne
 
 def planned_documents(tx: Transaction, kind: str) -> PlannedCounts | None:
     """Return the stored validation summary for a data type, or None before the first check."""
-    stored = settings.setting(tx, f"{KEPT}.{kind}")
+    stored = settings.setting(tx, f"{SETTING_PREFIX}.{kind}")
     return msgspec.json.decode(stored, type=PlannedCounts) if stored else None

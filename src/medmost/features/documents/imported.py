@@ -8,11 +8,11 @@ import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.states import DocumentState
-from medmost.features.documents.cda.parse import FileHead, read_head
+from medmost.features.documents.cda.parse import DocumentHeader, read_header
 from medmost.features.documents.cda.times import parse_timestamp
-from medmost.features.documents.drafts import Drafts
-from medmost.features.documents.signatures import Signature, checked_signature
-from medmost.features.documents.signing_queue import UNSENT, file_name
+from medmost.features.documents.drafts import DraftBuilder
+from medmost.features.documents.signatures import Signature, validate_signature
+from medmost.features.documents.signing_queue import UNSENT, document_uid
 from medmost.store.channels import documents
 from medmost.store.channels.documents import Contents, StoredDocument
 from medmost.store.records import links, patients
@@ -22,10 +22,10 @@ from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import SignedFile
 
-DAY = len("20261201")
+DATE_LENGTH = len("20261201")
 
 
-class OtherPatient(Exception):  # not a program error: the pair is quarantined
+class WrongPatient(Exception):  # not a program error: the pair is quarantined
     """The file that EMIAS returned for a record belongs to a different patient."""
 
 
@@ -33,7 +33,7 @@ class CheckedFile(msgspec.Struct, frozen=True):
     """A file from EMIAS whose signatures have been validated."""
 
     file: bytes
-    header: FileHead
+    header: DocumentHeader
     by_doctor: Signature
     by_organization: Signature | None
 
@@ -45,18 +45,18 @@ def check_file(signed: SignedFile, *, gost_only: bool) -> CheckedFile:
         Refused MM-DOC-FILE, MM-DOC-SIGNATURE: The file or a signature is invalid.
     """
     try:
-        header = read_head(signed.file)
+        header = read_header(signed.file)
     except ValueError:
         raise _invalid_file("это не СЭМД", "it is not a СЭМД file") from None
-    by_doctor = checked_signature(signed.by_doctor, signed.file, header.doctor, gost_only=gost_only)
+    by_doctor = validate_signature(signed.by_doctor, signed.file, header.doctor, gost_only=gost_only)
     by_organization = None
     if signed.by_organization:
-        by_organization = checked_signature(signed.by_organization, signed.file, None, gost_only=gost_only)
+        by_organization = validate_signature(signed.by_organization, signed.file, None, gost_only=gost_only)
     return CheckedFile(signed.file, header, by_doctor, by_organization)
 
 
-def take_over(
-    tx: Transaction, context: Context, drafts: Drafts, row: PairRow, checked: CheckedFile
+def import_signed_file(
+    tx: Transaction, context: Context, drafts: DraftBuilder, row: PairRow, checked: CheckedFile
 ) -> StoredDocument | Refused | None:
     """Store a file that the doctor signed in EMIAS.
 
@@ -79,14 +79,17 @@ def take_over(
         tx, drafts, edition.number, header
     )
     versions = documents.of_pair(tx, context.cipher, row.pair.id)
-    uid = file_name(context, row.pair.id, header.version, checked.file)
+    uid = document_uid(context, row.pair.id, header.version, checked.file)
     if existing := next((item for item in versions if item.uid == uid), None):
         return None if existing.state is DocumentState.REGISTERED else error or existing
     last_registered = max(
         (item.version for item in versions if item.state is DocumentState.REGISTERED), default=0
     )
     # A document is dated by its creation, which cannot precede the study or vaccination.
-    if header.version <= last_registered or header.created[:DAY] < drafts.time_of(row, edition)[:DAY]:
+    if (
+        header.version <= last_registered
+        or header.created[:DATE_LENGTH] < drafts.time_of(row, edition)[:DATE_LENGTH]
+    ):
         return None
     documents.delete(tx, [item.id for item in versions if item.state in UNSENT])
     now = context.clock.now()
@@ -117,7 +120,7 @@ def take_over(
 
 
 def _check_patient(
-    tx: Transaction, context: Context, drafts: Drafts, row: PairRow, header: FileHead
+    tx: Transaction, context: Context, drafts: DraftBuilder, row: PairRow, header: DocumentHeader
 ) -> Refused | None:
     """Compare the file's patient with the record's. Return an error if that cannot be decided.
 
@@ -125,20 +128,20 @@ def _check_patient(
     optional, because a file for paid care has none, but it must not be another patient's.
     """
     if row.patient_index is None:
-        raise OtherPatient
+        raise WrongPatient
     policy = drafts.holder(tx, row).policy
     compared = [
         (header.snils, re.sub(r"\D", "", str(policy.get("snils") or ""))),
         (header.birth_date, str(policy.get("birth_date") or "")),
     ]
     if any(in_file and in_policy and in_file != in_policy for in_file, in_policy in compared):
-        raise OtherPatient
+        raise WrongPatient
     patient_indexes = patients.group(tx, row.patient_index)
     if (
         header.policy_number
         and links.patient_index(context.cipher, header.policy_number) not in patient_indexes
     ):
-        raise OtherPatient
+        raise WrongPatient
     if all(in_file and in_policy for in_file, in_policy in compared):
         return None
     error = _invalid_file(
@@ -150,7 +153,9 @@ def _check_patient(
     return error
 
 
-def _check_date(tx: Transaction, drafts: Drafts, edition: str, header: FileHead) -> Refused | None:
+def _check_date(
+    tx: Transaction, drafts: DraftBuilder, edition: str, header: DocumentHeader
+) -> Refused | None:
     created = parse_timestamp(header.created)
     if created is None:
         return _invalid_file("в его дате нет времени или часового пояса", "its date has no time or time zone")

@@ -15,7 +15,7 @@ from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.features.documents import signing_queue
 from medmost.features.documents.cda.parse import without_creation_time
-from medmost.features.documents.drafts import Drafts
+from medmost.features.documents.drafts import DraftBuilder
 from medmost.store.channels import documents
 from medmost.store.database import Database
 from medmost.store.records import pairs
@@ -23,28 +23,28 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
-AT_ONCE: Final = 50
+BATCH_SIZE: Final = 50
 """The number of documents to render in one transaction."""
-A_PASS: Final = 500
+MAX_RECORDS_PER_CYCLE: Final = 500
 """The maximum number of records to check in one polling cycle. The next cycle resumes after them."""
 
 
-class RefusedRecords:
+class RejectedRecords:
     """A job that renders the documents of rejected records to detect changes, without storing them."""
 
-    def __init__(self, context: Context, database: Database, drafts: Drafts) -> None:
+    def __init__(self, context: Context, database: Database, drafts: DraftBuilder) -> None:
         self._context, self._database, self._drafts = context, database, drafts
         self._cursors: dict[str, int] = {}  # kind -> ID of the last pair checked
         self._retried_digests: dict[int, bytes] = {}  # pair ID -> digest of the file last retried
 
-    async def try_changed(self, kind: str) -> None:
+    async def retry_changed(self, kind: str) -> None:
         """Release the rejected records whose file has changed."""
-        for _ in range(A_PASS // AT_ONCE):
+        for _ in range(MAX_RECORDS_PER_CYCLE // BATCH_SIZE):
             after = self._cursors.get(kind, 0)
             ids = await self._database.read(
-                partial(pairs.ids_in_states, kinds=[kind], states=["refused"], limit=AT_ONCE, after=after)
+                partial(pairs.ids_in_states, kinds=[kind], states=["refused"], limit=BATCH_SIZE, after=after)
             )
-            self._cursors[kind] = ids[-1] if len(ids) == AT_ONCE else 0
+            self._cursors[kind] = ids[-1] if len(ids) == BATCH_SIZE else 0
             if changed := await self._database.read(partial(self._find_changed, ids=ids)) if ids else {}:
                 release = partial(signing_queue.release, context=self._context, ids=list(changed))
                 await self._database.write(release)

@@ -11,8 +11,8 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.domain.states import DocumentState
 from medmost.domain.values import parse
-from medmost.features.common.service import kind_title, known_kinds, typed_key
-from medmost.features.documents.cda.render import Lack
+from medmost.features.common.service import kind_title, parse_record_key, resolve_kinds
+from medmost.features.documents.cda.render import DataProblem
 from medmost.features.documents.drafts import EDITIONS
 from medmost.features.documents.remd import blocked_organizations
 from medmost.features.documents.remd.outcomes import is_authorized
@@ -32,7 +32,7 @@ from medmost.features.documents.schemas import (
     StoppedOrganization,
 )
 from medmost.features.documents.signatures import invalid_signature
-from medmost.features.documents.signing_queue import changed, sign
+from medmost.features.documents.signing_queue import document_changed_error, sign
 from medmost.features.documents.visibility import document_kinds, visibility_warnings
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentFilter, StoredDocument
@@ -42,9 +42,9 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import identifying_fields
 
 MOST = 1000
-MOST_DOCTORS = 300
+MAX_DOCTORS = 300
 """The maximum number of doctors offered in the list filter."""
-AT_ONCE = 50
+BATCH_SIZE = 50
 """The number of documents to render in one transaction."""
 
 
@@ -58,10 +58,10 @@ async def list_documents(app: App, request: ListDocuments) -> DocumentList:
         )
         raise Fatal("MM-DOC-STATE", ru, en)
     state, cipher = DocumentState(request.state), app.context.cipher
-    kind = known_kinds(app, request.kind)[0] if request.kind else ""
+    kind = resolve_kinds(app, request.kind)[0] if request.kind else ""
 
     def read(tx: Transaction) -> DocumentList:
-        doctors = documents.doctors(tx, cipher, state, MOST_DOCTORS)
+        doctors = documents.doctors(tx, cipher, state, MAX_DOCTORS)
         filters = DocumentFilter(
             kind=kind,
             clinic=request.clinic or "",
@@ -80,7 +80,7 @@ async def list_documents(app: App, request: ListDocuments) -> DocumentList:
             warnings=visibility_warnings(tx, app.drafts, document_kinds(app.context)),
             stopped=[
                 StoppedOrganization(organization=organization, code=block.code, since=block.since)
-                for organization, block in blocked_organizations.stopped(tx).items()
+                for organization, block in blocked_organizations.active_blocks(tx).items()
             ],
             doctors=sorted(
                 (Doctor(key.hex(), name) for key, name in doctors), key=lambda doctor: doctor.name
@@ -144,8 +144,8 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
             file=document.contents.file.decode(),
             lacks=[],
         )
-    kind = app.context.kind(known_kinds(app, request.kind or "")[0])
-    index = app.context.cipher.blind(f"key {kind.name}", typed_key(kind, request.key))
+    kind = app.context.kind(resolve_kinds(app, request.kind or "")[0])
+    index = app.context.cipher.blind(f"key {kind.name}", parse_record_key(kind, request.key))
 
     def preview(tx: Transaction) -> DocumentFile:
         ids = pairs.ids_by_keys(tx, kind.name, [index]).get(index, [])
@@ -167,13 +167,13 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
 
 async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
     """Render the latest records of each data type without storing them, and count validation errors."""
-    kinds = known_kinds(app, request.kind) if request.kind else list(EDITIONS)
-    valid, invalid, error_counts = 0, 0, Counter[tuple[str, Lack]]()
+    kinds = resolve_kinds(app, request.kind) if request.kind else list(EDITIONS)
+    valid, invalid, error_counts = 0, 0, Counter[tuple[str, DataProblem]]()
     for kind in kinds:
         ids = await app.database.read(partial(pairs.latest_ids, kind=kind, limit=request.limit))
-        for start in range(0, len(ids), AT_ONCE):
-            batch = ids[start : start + AT_ONCE]
-            for errors in (await app.database.read(partial(app.drafts.lacks_of, ids=batch))).values():
+        for start in range(0, len(ids), BATCH_SIZE):
+            batch = ids[start : start + BATCH_SIZE]
+            for errors in (await app.database.read(partial(app.drafts.validate_pairs, ids=batch))).values():
                 valid, invalid = valid + (not errors), invalid + bool(errors)
                 error_counts.update((kind, lack) for lack in set(errors))
     summary = [
@@ -197,7 +197,7 @@ def _load_if_consented(tx: Transaction, app: App, id_: int, signer: str | None) 
     return document
 
 
-def _to_field_lack(lack: Lack) -> FieldLack:
+def _to_field_lack(lack: DataProblem) -> FieldLack:
     return FieldLack(field=lack.field, why={"ru": lack.ru, "en": lack.en})
 
 
@@ -214,7 +214,7 @@ async def sign_document(app: App, request: SignDocument) -> Signed:
     """
     document = await app.database.read(partial(documents.by_id, cipher=app.context.cipher, id_=request.id))
     if document is None or request.signer not in (None, document.contents.doctor):
-        raise changed(request.id)
+        raise document_changed_error(request.id)
     gost_only = app.config.environment.name == "production"
     signed = await sign(
         app.database, app.context, document, request.signature, request.actor, gost_only=gost_only

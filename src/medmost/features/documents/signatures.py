@@ -56,7 +56,7 @@ class Signature(msgspec.Struct, frozen=True):
         return created < self.valid_from.replace(second=0, microsecond=0)
 
 
-def checked_signature(data: bytes, file: bytes, snils: str | None, *, gost_only: bool = False) -> Signature:
+def validate_signature(data: bytes, file: bytes, snils: str | None, *, gost_only: bool = False) -> Signature:
     """Validate a detached signature of `file` by a single signer.
 
     Args:

@@ -20,8 +20,8 @@ from medmost.domain.record import Doc, Fields, Side
 from medmost.domain.states import DocumentState
 from medmost.features.documents.cda.parse import creation_time
 from medmost.features.documents.cda.times import parse_timestamp
-from medmost.features.documents.drafts import Draft, Drafts, lacking
-from medmost.features.documents.signatures import Signature, checked_signature
+from medmost.features.documents.drafts import Draft, DraftBuilder, missing_data_error
+from medmost.features.documents.signatures import Signature, validate_signature
 from medmost.store.channels import documents
 from medmost.store.channels.documents import Contents, StoredDocument
 from medmost.store.database import Database
@@ -36,7 +36,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import Write
 
 UNSENT: Final = (DocumentState.UNSIGNED, DocumentState.SIGNED)
-REFUSED: Final = "MM-DOC-FIELD"
+MISSING_DATA_CODE: Final = "MM-DOC-FIELD"
 
 
 def row_of(tx: Transaction, context: Context, write: Write) -> PairRow:
@@ -48,12 +48,14 @@ def row_of(tx: Transaction, context: Context, write: Write) -> PairRow:
     return rows[parsed[0]]
 
 
-def unanswered_of(versions: Sequence[StoredDocument]) -> StoredDocument | None:
+def latest_unconfirmed(versions: Sequence[StoredDocument]) -> StoredDocument | None:
     """Return the latest of a record's documents that was sent but is not confirmed, or None."""
     return next((document for document in reversed(versions) if document.state is DocumentState.SENT), None)
 
 
-def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> StoredDocument | None:
+def get_or_create_document(
+    tx: Transaction, context: Context, drafts: DraftBuilder, write: Write
+) -> StoredDocument | None:
     """Return the document for a write, reusing an identical file or replacing the unsent files.
 
     A sent but unconfirmed document takes precedence, even if the record has changed since. Return None if the
@@ -64,7 +66,7 @@ def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> 
     """
     row = row_of(tx, context, write)
     versions = documents.of_pair(tx, context.cipher, row.pair.id)
-    if unconfirmed := unanswered_of(versions):
+    if unconfirmed := latest_unconfirmed(versions):
         return unconfirmed
     last_taken_version = max(
         (document.version for document in versions if document.contents.number_taken), default=0
@@ -77,8 +79,8 @@ def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> 
         documents.delete_unsent(tx, [row.pair.id])
         return None
     if draft.lacks:
-        raise lacking(draft.lacks)
-    uid = file_name(context, row.pair.id, draft.number.version, draft.body)
+        raise missing_data_error(draft.lacks)
+    uid = document_uid(context, row.pair.id, draft.number.version, draft.body)
     existing = next((document for document in versions if document.uid == uid), None)
     documents.delete(
         tx, [document.id for document in versions if document.state in UNSENT and document is not existing]
@@ -109,7 +111,7 @@ def take_up(tx: Transaction, context: Context, drafts: Drafts, write: Write) -> 
 
 
 def _unchanged_draft(
-    tx: Transaction, drafts: Drafts, row: PairRow, fields: Fields, stored: Sequence[StoredDocument]
+    tx: Transaction, drafts: DraftBuilder, row: PairRow, fields: Fields, stored: Sequence[StoredDocument]
 ) -> Draft | None:
     """Return the draft that reproduces a stored file, or None if the contents have changed.
 
@@ -135,7 +137,7 @@ def carried(context: Context, kind: str, doc: Doc) -> Fields:
     return {field.name: fields[field.name] for field in mapping.kind.fields if field.only is None}
 
 
-def file_name(context: Context, pair: int, version: int, file: bytes) -> str:
+def document_uid(context: Context, pair: int, version: int, file: bytes) -> str:
     """Derive a document's UID from its contents.
 
     The hash is keyed because the UID grants access to the file and must not be guessable. The UID stays the
@@ -168,9 +170,9 @@ async def sign(
         Fatal MM-DOC-CHANGED: The file is already signed, or the record has changed.
     """
     if document.state is not DocumentState.UNSIGNED:
-        raise changed(document.id)
+        raise document_changed_error(document.id)
     file, doctor = document.contents.file, document.contents.doctor
-    signature = await asyncio.to_thread(checked_signature, given, file, doctor, gost_only=gost_only)
+    signature = await asyncio.to_thread(validate_signature, given, file, doctor, gost_only=gost_only)
     signature.check_valid_at(context.clock.now())
     return await database.write(
         partial(_store_signature, context=context, document=document, signature=signature, actor=actor)
@@ -191,9 +193,9 @@ def _store_signature(
     work.load([document.pair])
     row = work.rows.get(document.pair)
     if current is None or row is None or current.state is not DocumentState.UNSIGNED:
-        raise changed(document.id)
+        raise document_changed_error(document.id)
     if row.pair.emias.version != current.made_from or current.uid != document.uid:
-        raise changed(document.id)
+        raise document_changed_error(document.id)
     if needs_new_date:
         documents.delete(tx, [current.id])
         replan(work, row)
@@ -208,7 +210,7 @@ def _store_signature(
     return signed
 
 
-def changed(id_: int) -> Fatal:
+def document_changed_error(id_: int) -> Fatal:
     return Fatal(
         "MM-DOC-CHANGED",
         f"Документа {id_} в очереди на подпись больше нет: он подписан или его запись изменилась; "
@@ -218,7 +220,7 @@ def changed(id_: int) -> Fatal:
     )
 
 
-def complete(
+def add_organization_signature(
     tx: Transaction, context: Context, document: StoredDocument, by_organization: bytes
 ) -> StoredDocument:
     """Store the organization's signature, which makes the document ready for registration."""
@@ -232,11 +234,11 @@ def complete(
     return signed
 
 
-def try_refused_again(tx: Transaction, context: Context) -> int:
+def retry_missing_data(tx: Transaction, context: Context) -> int:
     """Release records that were rejected for missing data, because a new dictionary may supply a code."""
     kinds = [name for name, mapping in context.mappings.items() if Side.GOSUSLUGI in mapping.kind.ours]
     ids = pairs.ids_in_states(tx, kinds, ["refused"], 10_000) if kinds else []
-    return release(tx, context, ids, REFUSED)
+    return release(tx, context, ids, MISSING_DATA_CODE)
 
 
 def release(tx: Transaction, context: Context, ids: Sequence[int], code: str = "") -> int:

@@ -15,19 +15,19 @@ from medmost.features.common.views import assignments_of, kinds_of, record_names
 from medmost.features.documents.drafts import EDITIONS
 from medmost.features.documents.schemas import ListDocuments, ShowDocument, SignDocument
 from medmost.features.pairs.schemas import FindPairs, ListClinics
-from medmost.web.filters import choice_of, chosen_days, chosen_number, list_address
-from medmost.web.guards import Asked
-from medmost.web.params import A_PAGE, Id, Ports
+from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters
+from medmost.web.guards import WebRequest
+from medmost.web.params import LIST_PAGE_SIZE, Id, Ports
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
-LARGEST: Final = 1024 * 1024
+MAX_SIGNATURE_BYTES: Final = 1024 * 1024
 """The maximum size of a signature in bytes. A signature contains one or a few certificates."""
 
 
-def _filters(request: Asked) -> dict[str, Any]:
+def _filters(request: WebRequest) -> dict[str, Any]:
     """Return the list filters. `patient` is a pair ID, so that URLs contain no personal data."""
-    filters = choice_of(request, "clinic", "doctor", "patient", "since", "until")
+    filters = parse_filters(request, "clinic", "doctor", "patient", "since", "until")
     if filters.get("state") not in set(DocumentState):
         filters["state"] = DocumentState.UNSIGNED.value
     return filters
@@ -35,35 +35,35 @@ def _filters(request: Asked) -> dict[str, Any]:
 
 async def read_signature(upload: object) -> bytes:
     """Return the contents of an uploaded signature. Raise Refused if it is missing, empty or too large."""
-    signature = await upload.read(LARGEST + 1) if isinstance(upload, UploadFile) else b""
-    if not 0 < len(signature) <= LARGEST:
+    signature = await upload.read(MAX_SIGNATURE_BYTES + 1) if isinstance(upload, UploadFile) else b""
+    if not 0 < len(signature) <= MAX_SIGNATURE_BYTES:
         ru, en = "выберите файл подписи (.sig, .p7s)", "select a signature file (.sig, .p7s)"
         raise Refused("MM-DOC-SIGNATURE", f"Подпись не принята: {ru}", en, reason=ru)
     return signature
 
 
 async def _render_list(
-    request: Asked, ports: ConsolePorts, error: MedmostError | None = None, search_text: str = ""
+    request: WebRequest, ports: ConsolePorts, error: MedmostError | None = None, search_text: str = ""
 ) -> Response[str]:
     """Render the document list. `search_text` is the input of a patient search that failed."""
     filters = _filters(request)
     query = ListDocuments(
         state=filters["state"],
         after=filters.get("after"),
-        limit=A_PAGE + 1,
+        limit=LIST_PAGE_SIZE + 1,
         kind=filters.get("kind"),
         clinic=filters.get("clinic"),
         doctor=filters.get("doctor"),
-        patient=chosen_number(filters, "patient"),
-        **chosen_days(filters),
+        patient=integer_filter(filters, "patient"),
+        **date_range_filter(filters),
     )
     listing = await ports.run(query)
-    rows = listing.rows[:A_PAGE]
-    return screen(
+    rows = listing.rows[:LIST_PAGE_SIZE]
+    return render_screen(
         request,
         "documents.html",
         rows=rows,
-        more=rows[-1].id if len(listing.rows) > A_PAGE else None,
+        more=rows[-1].id if len(listing.rows) > LIST_PAGE_SIZE else None,
         names=await record_names(request, ports, [row.pair for row in rows]),
         hands=await assignments_of(ports),
         counts=listing.counts,
@@ -81,13 +81,13 @@ async def _render_list(
 
 
 @get("/documents", include_in_schema=False, opt={"right": Right.RECORDS})
-async def documents(request: Asked, ports: Ports) -> Response[str]:
+async def documents(request: WebRequest, ports: Ports) -> Response[str]:
     """List the documents in a state, oldest first. By default, list unsigned documents."""
     return await _render_list(request, ports)
 
 
 @post("/documents/search", include_in_schema=False, opt={"right": Right.RECORDS}, status_code=200)
-async def search(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def search(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Filter the list by patient. The search text is sent in the request body, never in the URL."""
     search_text = str((await request.form()).get("text", ""))
     try:
@@ -107,7 +107,7 @@ async def file(ports: Ports, id_: Id) -> Response[bytes]:
 
 
 @post("/documents/{id_:int}/sign", include_in_schema=False, opt={"right": Right.WORK}, status_code=200)
-async def sign(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
+async def sign(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Accept an uploaded file with the doctor's signature."""
     upload = (await request.form()).get("signature")
     try:

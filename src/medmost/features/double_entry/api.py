@@ -6,18 +6,18 @@ from litestar import get, post
 from litestar.params import JSONBody
 
 from medmost.features.double_entry.schemas import CountEntries, EntryCounts, Judged, JudgeEntries, Verdict
-from medmost.web.guards import Asked
-from medmost.web.params import Id, Ports, asker
-from medmost.web.responses import described
+from medmost.web.guards import WebRequest
+from medmost.web.params import Id, Ports, current_user
+from medmost.web.responses import route_options
 
 
-@post("/api/v1/entries/{id_:int}", status_code=200, **described(JudgeEntries, "launch"))
-async def judge(request: Asked, ports: Ports, id_: Id, data: JSONBody[Verdict]) -> Judged:
-    return await ports.run(JudgeEntries([id_], data.verdict, data.reason, asker(request).organization))
+@post("/api/v1/entries/{id_:int}", status_code=200, **route_options(JudgeEntries, "launch"))
+async def judge(request: WebRequest, ports: Ports, id_: Id, data: JSONBody[Verdict]) -> Judged:
+    return await ports.run(JudgeEntries([id_], data.verdict, data.reason, current_user(request).organization))
 
 
-@get("/api/v1/entries/numbers", **described(CountEntries, "launch"))
-async def numbers(request: Asked, ports: Ports) -> list[EntryCounts]:
+@get("/api/v1/entries/numbers", **route_options(CountEntries, "launch"))
+async def numbers(request: WebRequest, ports: Ports) -> list[EntryCounts]:
     query, days = request.query_params, request.query_params.get("days", "")
     days_valid = days.isascii() and days.isdigit() and len(days) < 5
     return await ports.run(

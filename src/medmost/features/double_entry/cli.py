@@ -19,9 +19,9 @@ from medmost.features.double_entry.schemas import (
     ShowNeeded,
 )
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import in_words, words
+from medmost.terminal.formatting import terminal_name, translations
 from medmost.terminal.options import Config, Json, Kind
-from medmost.terminal.output import lang, out, say, tell
+from medmost.terminal.output import lang, localized, out, print_localized
 
 app = typer.Typer()
 
@@ -112,7 +112,7 @@ def _format_time(at: float) -> str:
 
 def _verdict_label(name: str) -> str:
     """Return a verdict's label if the output is a terminal, and its raw value otherwise."""
-    return words().get(f"judged_{name}", in_words(name)) if out.is_terminal else name
+    return translations().get(f"judged_{name}", terminal_name(name)) if out.is_terminal else name
 
 
 def _field_titles(row: dict[str, Any]) -> str:
@@ -121,38 +121,38 @@ def _field_titles(row: dict[str, Any]) -> str:
 
 def _print_entries(page: dict[str, Any]) -> None:
     for row in page["rows"]:
-        route = f"{in_words(row['entered_first'])} → {in_words(row['compared_at'])}"
-        name = f"{in_words(row['kind'])} {row['key']}"
+        route = f"{terminal_name(row['entered_first'])} → {terminal_name(row['compared_at'])}"
+        name = f"{terminal_name(row['kind'])} {row['key']}"
         line = f"{row['id']}  {_format_time(row['since'])}  {name}  {route}  {_verdict_label(row['verdict'])}"
         out.print(f"{line}  {_field_titles(row)}")
     for kind, counts in page["counts"].items():
         out.print(
-            f"{in_words(kind)}: "
+            f"{terminal_name(kind)}: "
             + ", ".join(f"{_verdict_label(verdict)} {count}" for verdict, count in counts.items())
         )
     if not page["counts"]:
-        tell("Сравнивать пока нечего", "Nothing to compare yet")
+        print_localized("Сравнивать пока нечего", "Nothing to compare yet")
 
 
 def _print_corrections(corrections: dict[str, Any]) -> None:
     for row in corrections["rows"]:
         out.print(
-            f"{row['id']}  {in_words(row['correct_at'])}  "
-            f"{in_words(row['kind'])} {row['key']}  {_field_titles(row)}"
+            f"{row['id']}  {terminal_name(row['correct_at'])}  "
+            f"{terminal_name(row['kind'])} {row['key']}  {_field_titles(row)}"
         )
-    tell(f"Исправить: {len(corrections['rows'])}", f"To correct: {len(corrections['rows'])}")
+    print_localized(f"Исправить: {len(corrections['rows'])}", f"To correct: {len(corrections['rows'])}")
 
 
 def _print_statistics(rows: list[dict[str, Any]]) -> None:
     """Print the error rates of medmost and of users. Undecided comparisons count as medmost errors."""
     if not rows:
-        tell("Сравнивать пока нечего", "Nothing to compare yet")
+        print_localized("Сравнивать пока нечего", "Nothing to compare yet")
         return
     table = Table(box=None)
     group_columns = list(rows[0])[: list(rows[0]).index("compared")]
     for column in group_columns:
-        table.add_column(words().get(column, column) if out.is_terminal else column, overflow="fold")
-    for column in (say("сравнений", "compared"), "medmost", say("люди", "people")):
+        table.add_column(translations().get(column, column) if out.is_terminal else column, overflow="fold")
+    for column in (localized("сравнений", "compared"), "medmost", localized("люди", "people")):
         table.add_column(column, justify="right", no_wrap=True)
     for row in rows:
         medmost_errors, user_errors = row["medmost"] + row["undecided"], row["gosuslugi"] + row["emias"]
@@ -161,6 +161,6 @@ def _print_statistics(rows: list[dict[str, Any]]) -> None:
             f"{user_errors} ({row['people_rate']:.2%})",
         )
         table.add_row(
-            *(in_words(str(row[name])) for name in group_columns), str(row["compared"]), *error_cells
+            *(terminal_name(str(row[name])) for name in group_columns), str(row["compared"]), *error_cells
         )
     out.print(table)

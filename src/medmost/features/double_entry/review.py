@@ -10,7 +10,7 @@ from medmost.domain.double_entry import RECORD
 from medmost.domain.errors import Fatal
 from medmost.domain.rollout import USER_ERRORS, ComparisonVerdict
 from medmost.features.double_entry.schemas import Correction, Entry, EntryLine
-from medmost.i18n.system_titles import titled
+from medmost.i18n.system_titles import apply_system_titles
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls import comparisons
 from medmost.store.controls.comparisons import ASKED, Comparison
@@ -29,12 +29,12 @@ VERDICTS: Final = {
 """The four verdicts that a clerk can give, with their Russian and English labels."""
 RIGHT: Final = "right"
 """An additional verdict for the shadow stage, which means that the planned write is correct."""
-REASON_LENGTH: Final = 500
-MOST_CORRECTIONS: Final = 10_000
-OPEN: Final = (ComparisonVerdict.UNDECIDED.value, ASKED)
+MAX_REASON_LENGTH: Final = 500
+MAX_CORRECTIONS: Final = 10_000
+OPEN_VERDICTS: Final = (ComparisonVerdict.UNDECIDED.value, ASKED)
 
 
-def judge(
+def record_verdict(
     tx: Transaction,
     context: Context,
     id_: int,
@@ -56,7 +56,7 @@ def judge(
     valid_verdicts = (
         (*VERDICTS, RIGHT) if comparison is not None and _is_shadow(comparison) else tuple(VERDICTS)
     )
-    reviewable = (*VERDICTS, *OPEN)
+    reviewable = (*VERDICTS, *OPEN_VERDICTS)
     hidden = comparison is not None and organization not in ("", comparison.organization)
     if comparison is None or hidden or not (comparison.verdict in reviewable or _is_shadow(comparison)):
         raise Fatal(
@@ -81,8 +81,8 @@ def judge(
     comparisons.save(tx, updated, comparison)
     if reason:
         values = comparisons.values_of(tx, context.cipher, comparison)
-        values.reason = reason[:REASON_LENGTH]
-        comparisons.seal(tx, context.cipher, comparison, values)
+        values.reason = reason[:MAX_REASON_LENGTH]
+        comparisons.store_values(tx, context.cipher, comparison, values)
     entry = {"act": "double-entry.judge", "comparison": id_, "verdict": verdict, "actor": actor}
     journal.append(tx, context.writer, now, entry, [comparison.pair])
     return updated
@@ -93,9 +93,14 @@ def _is_shadow(comparison: Comparison) -> bool:
 
 
 # ---------------------------------------------------------------- lists
-def card(tx: Transaction, context: Context, comparison: Comparison, *, values: bool = False) -> Entry:
+def entry_details(
+    tx: Transaction, context: Context, comparison: Comparison, *, values: bool = False
+) -> Entry:
     """Return a comparison with its available verdicts. If `values` is true, include personal data."""
-    verdicts = {name: {"ru": titled(ru), "en": titled(en)} for name, (ru, en) in VERDICTS.items()}
+    verdicts = {
+        name: {"ru": apply_system_titles(ru), "en": apply_system_titles(en)}
+        for name, (ru, en) in VERDICTS.items()
+    }
     if _is_shadow(comparison):
         verdicts = {RIGHT: {"ru": "верно", "en": "right"}, **verdicts}
     entry = Entry(**_common_fields(tx, context, comparison), answers=verdicts, codes={})
@@ -105,7 +110,7 @@ def card(tx: Transaction, context: Context, comparison: Comparison, *, values: b
     return entry
 
 
-def line(tx: Transaction, context: Context, comparison: Comparison) -> EntryLine:
+def entry_line(tx: Transaction, context: Context, comparison: Comparison) -> EntryLine:
     """Return a comparison as a list row, which contains no identifying data."""
     return EntryLine(**_common_fields(tx, context, comparison))
 
@@ -150,7 +155,7 @@ def corrections(
     kinds: list[str],
     organization: str = "",
     after: int = 0,
-    limit: int = MOST_CORRECTIONS,
+    limit: int = MAX_CORRECTIONS,
 ) -> tuple[list[Correction], int | None]:
     """Return the entries that users must still correct, and the cursor for the next page.
 

@@ -10,8 +10,8 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.assignments import store as assignments
-from medmost.features.assignments.service import check_free
-from medmost.features.common.service import code_words, field_title, known_kinds
+from medmost.features.assignments.service import check_not_assigned_to_other
+from medmost.features.common.service import coded_value_labels, field_title, resolve_kinds
 from medmost.features.double_entry import review
 from medmost.features.double_entry.corrections_sheet import check_sheet, write_sheet
 from medmost.features.double_entry.schemas import (
@@ -31,14 +31,14 @@ from medmost.features.double_entry.scope import needed
 from medmost.store.controls import comparisons
 from medmost.store.transaction import Transaction
 
-BY = ("kind", "day", "operation", "organization", "field")
+GROUPING_KEYS = ("kind", "day", "operation", "organization", "field")
 
 
 async def list_entries(app: App, request: ListEntries) -> EntryPage:
     """Return the comparisons after `after`, oldest first. By default, only those without a verdict."""
     kinds, verdicts = (
-        known_kinds(app, request.kind or None),
-        (request.verdict,) if request.verdict else review.OPEN,
+        resolve_kinds(app, request.kind or None),
+        (request.verdict,) if request.verdict else review.OPEN_VERDICTS,
     )
     limit, organization = request.limit, request.organization or ""
 
@@ -46,8 +46,8 @@ async def list_entries(app: App, request: ListEntries) -> EntryPage:
         page = comparisons.page(
             tx, verdicts, kinds, organization=organization, after=request.after or 0, limit=limit + 1
         )
-        rows = [review.line(tx, app.context, comparison) for comparison in page[:limit]]
-        counts = comparisons.how_many(tx, kinds, organization)
+        rows = [review.entry_line(tx, app.context, comparison) for comparison in page[:limit]]
+        counts = comparisons.count_by_verdict(tx, kinds, organization)
         return EntryPage(rows, rows[-1].id if len(page) > limit else None, counts)
 
     return await app.database.read(read)
@@ -62,8 +62,11 @@ async def show_entry(app: App, request: ShowEntry) -> Entry:
             raise Fatal(
                 "MM-ENTRY-NONE", f"Сравнения {request.id} нет", f"comparison {request.id} does not exist"
             )
-        kind, entry = comparison.kind, review.card(tx, app.context, comparison, values=request.values)
-        entry.codes = code_words(app, kind)
+        kind, entry = (
+            comparison.kind,
+            review.entry_details(tx, app.context, comparison, values=request.values),
+        )
+        entry.codes = coded_value_labels(app, kind)
         entry.titles = {name: field_title(app, kind, name) for name in entry.would_write or ()} | entry.titles
         return entry
 
@@ -76,9 +79,9 @@ async def judge_entries(app: App, request: JudgeEntries) -> Judged:
     def write(tx: Transaction) -> None:
         for id_ in request.ids:
             if (comparison := comparisons.by_id(tx, id_)) is not None:
-                check_free(tx, app, comparison.pair, request)
+                check_not_assigned_to_other(tx, app, comparison.pair, request)
                 assignments.end(tx, [comparison.pair])
-            review.judge(
+            review.record_verdict(
                 tx,
                 app.context,
                 id_,
@@ -94,9 +97,9 @@ async def judge_entries(app: App, request: JudgeEntries) -> Judged:
 
 async def list_corrections(app: App, request: ListCorrections) -> Corrections:
     """Return the required corrections. If `file` is set, also write them to an owner-only workbook."""
-    kinds, organization = known_kinds(app, request.kind or None), request.organization or ""
+    kinds, organization = resolve_kinds(app, request.kind or None), request.organization or ""
     target = check_sheet(Path(request.file)) if request.file else None
-    after, limit = request.after or 0, request.limit or review.MOST_CORRECTIONS
+    after, limit = request.after or 0, request.limit or review.MAX_CORRECTIONS
     rows, more = await app.database.read(
         lambda tx: review.corrections(tx, app.context, kinds, organization, after, limit)
     )
@@ -128,13 +131,16 @@ async def count_entries(app: App, request: CountEntries) -> list[EntryCounts]:
     Raises:
         Fatal: MM-ENTRY-BY if `by` contains no valid grouping key.
     """
-    kinds, by = known_kinds(app, request.kind or None), [name for name in BY if name in request.by]
+    kinds, by = (
+        resolve_kinds(app, request.kind or None),
+        [name for name in GROUPING_KEYS if name in request.by],
+    )
     if not by:
-        allowed = ", ".join(BY)
+        allowed = ", ".join(GROUPING_KEYS)
         raise Fatal("MM-ENTRY-BY", f"Считать можно по: {allowed}", f"statistics can be grouped by: {allowed}")
     now = datetime.fromtimestamp(app.context.clock.now(), MOSCOW)
     since = f"{now - timedelta(days=request.days - 1):%Y-%m-%d}" if request.days else ""
-    rows = await app.database.read(lambda tx: comparisons.numbers(tx, kinds, by, since=since))
+    rows = await app.database.read(lambda tx: comparisons.sum_counters(tx, kinds, by, since=since))
     return [
         EntryCounts(
             **row,

@@ -14,21 +14,21 @@ from medmost.domain.errors import MedmostError
 from medmost.features.common.views import assignments_of, kinds_of, record_names
 from medmost.features.double_entry.schemas import Entry, JudgeEntries, ListCorrections, ListEntries, ShowEntry
 from medmost.features.pairs.schemas import Clinic, ListClinics
-from medmost.i18n.formatting import compared, in_words
+from medmost.i18n.formatting import compared, format_value
 from medmost.i18n.names import Lang
 from medmost.i18n.texts import TEXTS
 from medmost.web.filters import list_query
-from medmost.web.guards import Asked, page_language
-from medmost.web.params import A_PAGE, Id, Ports, asker, by_row
+from medmost.web.guards import WebRequest, page_language
+from medmost.web.params import LIST_PAGE_SIZE, Id, Ports, current_user, is_htmx_request
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
-A_LIST: Final = 20
+ENTRIES_PER_PAGE: Final = 20
 """The number of comparisons per page. It is small because each one is displayed with its values."""
 DAYS: Final = 30
 
 
-def entries_query(request: Asked) -> dict[str, Any]:
+def entries_query(request: WebRequest) -> dict[str, Any]:
     """Parse the list filters: `kind`, `verdict`, `after` and `organization`.
 
     A user who belongs to an organization is restricted to that organization.
@@ -37,17 +37,19 @@ def entries_query(request: Asked) -> dict[str, Any]:
     query.pop("state", None)
     query |= {name: request.query_params.get(name, "") for name in ("verdict", "organization")}
     return query | (
-        {"organization": user_organization} if (user_organization := asker(request).organization) else {}
+        {"organization": user_organization}
+        if (user_organization := current_user(request).organization)
+        else {}
     )
 
 
 @get("/entries", include_in_schema=False, opt=RECORDS)
-async def entries(request: Asked, ports: Ports) -> Response[str]:
+async def entries(request: WebRequest, ports: Ports) -> Response[str]:
     """Render the clerk's daily list of comparisons to review."""
     query = entries_query(request)
-    page = await ports.run(ListEntries(**query, limit=A_LIST))
+    page = await ports.run(ListEntries(**query, limit=ENTRIES_PER_PAGE))
     rows = [await _entry_context(request, ports, row.id) for row in page.rows]
-    return screen(
+    return render_screen(
         request,
         "entries.html",
         told=page,
@@ -60,13 +62,13 @@ async def entries(request: Asked, ports: Ports) -> Response[str]:
     )
 
 
-async def _clinics(request: Asked, ports: ConsolePorts) -> list[Clinic]:
+async def _clinics(request: WebRequest, ports: ConsolePorts) -> list[Clinic]:
     """Return the clinics for the filter, or an empty list if the user is restricted to one."""
-    return [] if asker(request).organization else await ports.run(ListClinics())
+    return [] if current_user(request).organization else await ports.run(ListClinics())
 
 
-async def _entry_context(request: Asked, ports: ConsolePorts, id_: int) -> dict[str, Any]:
-    user = asker(request)
+async def _entry_context(request: WebRequest, ports: ConsolePorts, id_: int) -> dict[str, Any]:
+    user = current_user(request)
     entry = await ports.run(ShowEntry(id_, user.may(Right.JUDGE), user.organization))
     return {**to_builtins(entry), "pieces": _side_by_side(entry, page_language(request))}
 
@@ -83,7 +85,7 @@ def _side_by_side(entry: Entry, lang: Lang) -> list[tuple[str, Any, Any]]:
     rows = []
     for name in entry.fields or planned:  # in the shadow stage, all fields of the planned write are displayed
         planned_text, entered_text = (
-            in_words(values.get(name), codes.get(name, {}), lang) for values in (planned, entered)
+            format_value(values.get(name), codes.get(name, {}), lang) for values in (planned, entered)
         )
         segments = (
             (compared(planned_text, entered_text), compared(entered_text, planned_text))
@@ -95,20 +97,20 @@ def _side_by_side(entry: Entry, lang: Lang) -> list[tuple[str, Any, Any]]:
 
 
 @post("/entries/{id_:int}", include_in_schema=False, opt=JUDGE, status_code=200)
-async def judge(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
+async def judge(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Record a verdict and return the updated row. The clerk can change the verdict later."""
-    form, user, failure = await request.form(), asker(request), None
+    form, user, failure = await request.form(), current_user(request), None
     verdict, reason = str(form.get("verdict", "")), str(form.get("reason", ""))
     try:
         await ports.run(JudgeEntries([id_], verdict, reason, user.organization))
     except MedmostError as error:
-        if not by_row(request):
+        if not is_htmx_request(request):
             raise
         failure = error
-    if not by_row(request):
+    if not is_htmx_request(request):
         return Redirect("/entries", status_code=303)
     row = await _entry_context(request, ports, id_)
-    return screen(
+    return render_screen(
         request,
         "entry.html",
         row=row,
@@ -119,14 +121,14 @@ async def judge(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redire
 
 
 @get("/entries/corrections", include_in_schema=False, opt=RECORDS)
-async def corrections(request: Asked, ports: Ports) -> Response[str]:
+async def corrections(request: WebRequest, ports: Ports) -> Response[str]:
     """Render the incorrect entries, with the system in which each must be corrected."""
     query = entries_query(request)
     list_request = ListCorrections(
-        query.get("kind"), query["organization"], after=query.get("after"), limit=A_PAGE
+        query.get("kind"), query["organization"], after=query.get("after"), limit=LIST_PAGE_SIZE
     )
     result = await ports.run(list_request)
-    return screen(
+    return render_screen(
         request,
         "corrections.html",
         rows=result.rows,

@@ -9,7 +9,7 @@ from litestar.params import FromPath, JSONBody
 from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureAct
 from medmost.operations.base import Short
 from medmost.web.params import Ports
-from medmost.web.responses import described
+from medmost.web.responses import route_options
 
 
 class Erasure(msgspec.Struct, forbid_unknown_fields=True):
@@ -19,11 +19,11 @@ class Erasure(msgspec.Struct, forbid_unknown_fields=True):
     reason: Short = ""
 
 
-@post("/api/v1/links/erase", status_code=200, **described(ErasePerson, "links", grave=True))
+@post("/api/v1/links/erase", status_code=200, **route_options(ErasePerson, "links", grave=True))
 async def erase(ports: Ports, data: JSONBody[Erasure]) -> ErasedPerson:
     return await ports.run(ErasePerson(data.policy, reason=data.reason))
 
 
-@get("/api/v1/links/acts/{name:str}", **described(ShowErasureAct, "links"))
+@get("/api/v1/links/acts/{name:str}", **route_options(ShowErasureAct, "links"))
 async def act(ports: Ports, name: FromPath[str]) -> dict[str, str]:
     return {"act": await ports.run(ShowErasureAct(name))}

@@ -10,7 +10,7 @@ import typer
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.terminal.execute import ask
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import tell
+from medmost.terminal.output import print_localized
 
 
 def erase(
@@ -26,10 +26,12 @@ def erase(
 
 
 def show(erased: dict[str, Any]) -> None:
-    tell(f"Данные уничтожены, акт: {erased['act']}", f"Data erased. Certificate: {erased['act']}")
+    print_localized(f"Данные уничтожены, акт: {erased['act']}", f"Data erased. Certificate: {erased['act']}")
     day, before = erased["clear_from"], erased["destroy_copies_before"]
-    tell(f"С {day} их не показывает ни одна копия базы", f"from {day} on no copy of the state shows it")
+    print_localized(
+        f"С {day} их не показывает ни одна копия базы", f"from {day} on no copy of the state shows it"
+    )
     if before:
         ru = f"Кроме копий, сделанных до {before}: уничтожьте их или ключ, которым они открываются"
         en = f"except for copies made before {before}: destroy them, or the key that opens them"
-        tell(ru, en, style="bold")
+        print_localized(ru, en, style="bold")

@@ -19,8 +19,8 @@ from medmost.domain.values import parse
 from medmost.features.common.service import kind_title
 from medmost.features.erasure.certificate import ErasureAct, write_act
 from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureAct
-from medmost.features.runs.audit.service import NOTES
-from medmost.files.access import hand_over, make_folder, reason
+from medmost.features.runs.audit.service import DIGEST_CACHE_FILE
+from medmost.files.access import inherit_owner, make_directory, reason
 from medmost.mapping import cache
 from medmost.store import erasure
 from medmost.store.history import journal
@@ -49,7 +49,7 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
     file = Path(request.file) if request.file else _kept_act(app, act.id)
     try:
         if not request.file:
-            make_folder(file.parent, 0o700)
+            make_directory(file.parent, 0o700)
         _write(file, write_act(act), os.O_EXCL)
     except OSError as error:
         ru, en = reason(file, error)
@@ -64,7 +64,9 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
     await app.database.make_durable(erased)
     # A read also removes the keys from the key file.
     await app.database.read(lambda tx: tx.execute("SELECT 1").fetchone())
-    for notes in app.config.folder.glob(f"{NOTES}*"):  # these cache policy digests and only speed up audits
+    for notes in app.config.folder.glob(
+        f"{DIGEST_CACHE_FILE}*"
+    ):  # these cache policy digests and only speed up audits
         notes.unlink(missing_ok=True)
     _write(file, f"{entry}\n", os.O_APPEND)
     before = act.open_copies.isoformat(timespec="minutes") if act.open_copies else None
@@ -104,7 +106,7 @@ def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
             "no patient with this policy number was found",
         )
         raise Fatal("MM-ERASE-NOBODY", ru, en)
-    history = sorted({entry for pair in known for entry in journal.story(tx, pair, STORY)}, key=_at)
+    history = sorted({entry for pair in known for entry in journal.pair_history(tx, pair, STORY)}, key=_at)
     since = erasure.since(tx)
     return ErasureAct(
         id=f"{datetime.fromtimestamp(now, UTC):%Y%m%d}-{app.context.new_correlation_id()}",
@@ -161,4 +163,4 @@ def _write(file: Path, text: str, how: int) -> None:
         opened.write(text)
         opened.flush()
         os.fsync(opened.fileno())
-    hand_over(file)
+    inherit_owner(file)

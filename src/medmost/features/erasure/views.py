@@ -8,18 +8,18 @@ from litestar.params import FromPath
 from medmost.auth.roles import LINKS
 from medmost.domain.errors import MedmostError
 from medmost.features.erasure.schemas import ErasePerson, ShowErasureAct
-from medmost.web.guards import Asked
+from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 
 @get("/links/erase", include_in_schema=False, opt=LINKS)
-async def erasure(request: Asked) -> Response[str]:
-    return screen(request, "erasure.html", entered={}, done=None)
+async def erasure(request: WebRequest) -> Response[str]:
+    return render_screen(request, "erasure.html", entered={}, done=None)
 
 
 @post("/links/erase", include_in_schema=False, opt=LINKS | {"grave": True}, status_code=200)
-async def erase(request: Asked, ports: Ports) -> Response[str]:
+async def erase(request: WebRequest, ports: Ports) -> Response[str]:
     """Erase the patient's stored data and display the certificate."""
     form = await request.form()
     entered = {name: str(form.get(name, "")).strip() for name in ("policy_number", "reason")}
@@ -27,9 +27,9 @@ async def erase(request: Asked, ports: Ports) -> Response[str]:
     try:
         done = await ports.run(operation)
     except MedmostError as error:
-        return screen(request, "erasure.html", trouble=error, entered=entered, done=None)
+        return render_screen(request, "erasure.html", trouble=error, entered=entered, done=None)
     act = await ports.run(ShowErasureAct(done.id))
-    return screen(request, "erasure.html", entered={}, done=done, act=act)
+    return render_screen(request, "erasure.html", entered={}, done=done, act=act)
 
 
 @get("/links/acts/{name:str}", include_in_schema=False, opt=LINKS)

@@ -20,14 +20,14 @@ from medmost.features.double_entry.schemas import ListCorrections
 from medmost.features.exports.schemas import NotePrint
 from medmost.features.pairs.schemas import Line, ListClinics, ListPairs
 from medmost.i18n.field_errors import unfit_reason
-from medmost.i18n.formatting import at, in_words
+from medmost.i18n.formatting import at, format_value
 from medmost.i18n.names import Lang, kind_name, system_name
 from medmost.i18n.texts import TEXTS
-from medmost.web.filters import as_request, choice_of
-from medmost.web.guards import Asked, page_language
-from medmost.web.params import Ports, asker
+from medmost.web.filters import parse_filters, to_operation_fields
+from medmost.web.guards import WebRequest, page_language
+from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import field_name, screen
+from medmost.web.rendering import field_name, render_screen
 
 MOST: Final = 500
 """The maximum number of rows in a printout, about ten pages."""
@@ -48,8 +48,8 @@ class Row(NamedTuple):
 Filters = dict[str, Any]
 
 
-async def _conflicts(request: Asked, ports: ConsolePorts, chosen: Filters) -> list[Row]:
-    values, lang = asker(request).may(Right.VALUES), page_language(request)
+async def _conflicts(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+    values, lang = current_user(request).may(Right.VALUES), page_language(request)
     if chosen.get("state") not in STATES:
         chosen["state"] = "open"
     page = await ports.run(ListConflictPage(**chosen, limit=MOST + 1, values=values))
@@ -59,11 +59,11 @@ async def _conflicts(request: Asked, ports: ConsolePorts, chosen: Filters) -> li
 def _of_conflict(row: ConflictLine, lang: Lang) -> list[str]:
     codes, hidden = row.codes or {}, TEXTS[lang]["hidden_short"]
     shown = (row.gosuslugi, row.emias)
-    sides = [hidden if value is UNSET else in_words(value, codes, lang) for value in shown]
+    sides = [hidden if value is UNSET else format_value(value, codes, lang) for value in shown]
     return [row.title[lang], *(text[:LONGEST] for text in sides), at(row.since)]
 
 
-async def _waiting(request: Asked, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+async def _waiting(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
     rows = await ports.run(ListPairs(**chosen, limit=MOST + 1))
     return [Row(row.pair, row.kind, row.key, _of_pair(row, page_language(request))) for row in rows]
 
@@ -80,7 +80,7 @@ def _of_pair(row: Line, lang: Lang) -> list[str]:
     return [labels.get(f"state_{row.state}", row.state), "; ".join([*refused, *held, *problems])]
 
 
-async def _dead(request: Asked, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+async def _dead(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
     chosen.pop("state", None)
     lang = page_language(request)
     return [
@@ -89,8 +89,8 @@ async def _dead(request: Asked, ports: ConsolePorts, chosen: Filters) -> list[Ro
     ]
 
 
-async def _corrections(request: Asked, ports: ConsolePorts, chosen: Filters) -> list[Row]:
-    lang, user = page_language(request), asker(request)
+async def _corrections(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+    lang, user = page_language(request), current_user(request)
     organization = user.organization or chosen.get("organization")
     found = await ports.run(ListCorrections(chosen.get("kind"), organization, limit=MOST + 1))
     return [
@@ -103,7 +103,9 @@ async def _corrections(request: Asked, ports: ConsolePorts, chosen: Filters) -> 
 
 
 SHEETS: Final[
-    dict[str, tuple[str, tuple[str, ...], Callable[[Asked, ConsolePorts, Filters], Awaitable[list[Row]]]]]
+    dict[
+        str, tuple[str, tuple[str, ...], Callable[[WebRequest, ConsolePorts, Filters], Awaitable[list[Row]]]]
+    ]
 ] = {
     "conflicts": ("menu_conflicts", ("field", "gosuslugi", "emias", "since_when"), _conflicts),
     "waiting": ("menu_waiting", ("state", "why"), _waiting),
@@ -123,16 +125,16 @@ _FILTERS: Final = {
 
 
 @get("/print/{sheet:str}", include_in_schema=False, opt=RECORDS)
-async def print_sheet(request: Asked, ports: Ports, sheet: FromPath[str]) -> Response[str]:
+async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -> Response[str]:
     """Render up to `MOST` rows of a list for printing, and record the export in the journal."""
     if sheet not in SHEETS:
         raise NotFoundException
     title, columns, read = SHEETS[sheet]
     lang = page_language(request)
-    query = choice_of(request, "field", "clinic", "older", "whose", "order", "organization")
+    query = parse_filters(request, "field", "clinic", "older", "whose", "order", "organization")
     query.pop("after", None)
     wanted = {name for name in query if name in _FILTERS[sheet]}
-    found = await read(request, ports, as_request(request, {name: query[name] for name in wanted}))
+    found = await read(request, ports, to_operation_fields(request, {name: query[name] for name in wanted}))
     rows, names = found[:MOST], dict[int, str]()
     for start in range(0, len(rows), NAMED_AT_ONCE):
         batch = rows[start : start + NAMED_AT_ONCE]
@@ -143,13 +145,13 @@ async def print_sheet(request: Asked, ports: Ports, sheet: FromPath[str]) -> Res
         [f"{names.get(row.pair) or row.key or f'№ {row.pair}'} · {kinds[row.kind]}", *row.cells]
         for row in rows
     ]
-    return screen(
+    return render_screen(
         request, "sheet.html", title=title, columns=("record", *columns), more=len(found) > MOST,
         now=time.time(), chosen=await _in_words(request, ports, query), rows=lines,
     )  # fmt: skip
 
 
-async def _in_words(request: Asked, ports: ConsolePorts, query: Filters) -> list[str]:
+async def _in_words(request: WebRequest, ports: ConsolePorts, query: Filters) -> list[str]:
     """Return the active filters, labeled as they are on the list page."""
     lang = page_language(request)
     labels, clinic = TEXTS[lang], query.get("clinic") or query.get("organization")

@@ -14,7 +14,7 @@ import orjson
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.features.common.service import note
+from medmost.features.common.service import append_journal_entry
 from medmost.features.conflicts.schemas import ListConflictPage
 from medmost.features.conflicts.service import list_conflict_page
 from medmost.features.dead_letters.schemas import ListDead
@@ -85,7 +85,7 @@ async def export(app: App, request: Export) -> Exported:
     all_rows = await _whole(app, what, filters)
     rows = all_rows[:MOST]
     entry = {"act": "export", "what": what, "count": len(rows), "actor": request.by} | _ask(filters)
-    await app.database.write(lambda tx: note(tx, app, entry))
+    await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     cells = [[_cell(row, name, columns) for name in columns] for row in rows]
     return Exported(columns, cells, len(all_rows) > MOST)
 
@@ -93,7 +93,7 @@ async def export(app: App, request: Export) -> Exported:
 async def note_print(app: App, request: NotePrint) -> None:
     """Record a printout in the journal, because it may contain names and values."""
     entry = {"act": "export", "what": request.what, "count": request.count, "actor": request.actor}
-    await app.database.write(lambda tx: note(tx, app, entry))
+    await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
 
 
 async def _whole(app: App, what: str, filters: dict[str, Any]) -> list[dict[str, Any]]:

@@ -16,9 +16,9 @@ from medmost.features.exports.schemas import Export
 from medmost.files.reports import Sheet, workbook
 from medmost.operations.base import Short
 from medmost.web.csv_export import CSV, XLSX, as_csv, as_sheet_csv
-from medmost.web.filters import as_request
-from medmost.web.guards import Asked, page_language
-from medmost.web.params import Ports, asker
+from medmost.web.filters import to_operation_fields
+from medmost.web.guards import WebRequest, page_language
+from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.responses import PROBLEMS
 
@@ -61,13 +61,13 @@ class ExportRequest(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
       summary="conflicts, waiting, dead, corrections, journal, links or users",
       responses=_FILE | PROBLEMS)  # fmt: skip
 async def export(
-    request: Asked, ports: Ports, what: FromPath[str], data: JSONBody[ExportRequest]
+    request: WebRequest, ports: Ports, what: FromPath[str], data: JSONBody[ExportRequest]
 ) -> Response[bytes]:
     return await file_of(request, ports, what, data, for_programs=True)
 
 
 @post("/exports/{what:str}", include_in_schema=False, opt={"right": Right.STATE}, status_code=200)
-async def export_page(request: Asked, ports: Ports, what: FromPath[str]) -> Response[bytes]:
+async def export_page(request: WebRequest, ports: Ports, what: FromPath[str]) -> Response[bytes]:
     """Export a list using the filters submitted by the form on its page."""
     form = {
         name: str(text)
@@ -82,7 +82,7 @@ async def export_page(request: Asked, ports: Ports, what: FromPath[str]) -> Resp
 
 
 async def file_of(
-    request: Asked, ports: ConsolePorts, what: str, wish: ExportRequest, *, for_programs: bool = False
+    request: WebRequest, ports: ConsolePorts, what: str, wish: ExportRequest, *, for_programs: bool = False
 ) -> Response[bytes]:
     """Return a list as a file download.
 
@@ -91,11 +91,11 @@ async def file_of(
     """
     if what not in RIGHTS:
         raise NotFoundException
-    if not asker(request).may(RIGHTS[what]):
+    if not current_user(request).may(RIGHTS[what]):
         raise PermissionDeniedException
-    filters = as_request(request, structs.asdict(wish))
+    filters = to_operation_fields(request, structs.asdict(wish))
     del filters["format"]
-    user = asker(request)
+    user = current_user(request)
     if user.organization:  # the user may only see this organization's records
         filters["organization"] = user.organization
     exported = await ports.run(Export(what, **filters, by=user.name))

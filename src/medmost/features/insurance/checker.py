@@ -10,22 +10,22 @@ from typing import Final
 import structlog
 
 from medmost.domain.errors import MedmostError, Unusable
-from medmost.features.insurance.client import InsuranceRegister, Later
-from medmost.features.insurance.results import keep_token, records_to_read, take_answer
-from medmost.features.insurance.schedule import Question, look_for_news, next_question, plan_questions
+from medmost.features.insurance.client import DeferredResponse, FerzlClient
+from medmost.features.insurance.results import apply_response, records_to_read, store_token
+from medmost.features.insurance.schedule import PolicyQuery, find_link_changes, next_query, schedule_checks
 from medmost.store.database import Database
 from medmost.store.leader import Leadership
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()
-LOOK_SECONDS: Final = 30.0
+IDLE_POLL_SECONDS: Final = 30.0
 """Seconds between checks for due queries."""
-LONGEST_REST: Final = 3600.0
+MAX_BACKOFF_SECONDS: Final = 3600.0
 """The maximum delay between queries, in seconds. The delay doubles with each consecutive failure."""
 
 
-class Witness:
+class PolicyChecker:
     """The policy verification job.
 
     Args:
@@ -38,7 +38,7 @@ class Witness:
         context: Context,
         database: Database,
         poller: Poller,
-        register: InsuranceRegister,
+        register: FerzlClient,
         *,
         every: float,
         per_minute: int,
@@ -51,16 +51,16 @@ class Witness:
         """Send queries until `stop` is set, but only while this process holds the leader lease."""
         try:
             while not stop.is_set():
-                queried = await leader.leads() and await self.ask_next()
+                queried = await leader.leads() and await self.run_next_query()
                 with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(stop.wait(), self._next_delay() if queried else LOOK_SECONDS)
+                    await asyncio.wait_for(stop.wait(), self._next_delay() if queried else IDLE_POLL_SECONDS)
         finally:
             await self._client.close()
 
-    async def ask_next(self) -> bool:
+    async def run_next_query(self) -> bool:
         """Send the next query or poll for a deferred response. Return False if nothing is due."""
         await self._schedule_checks()
-        query = await self._database.write(partial(next_question, context=self._context))
+        query = await self._database.write(partial(next_query, context=self._context))
         if query is None:
             return False
         try:
@@ -75,32 +75,32 @@ class Witness:
 
     async def _schedule_checks(self) -> None:
         now = self._context.clock.now()
-        if not 0 <= now - self._planned_at < LOOK_SECONDS:
-            changes = await self._database.read(look_for_news)
+        if not 0 <= now - self._planned_at < IDLE_POLL_SECONDS:
+            changes = await self._database.read(find_link_changes)
             await self._database.write(
-                lambda tx: plan_questions(tx, self._context, self._check_interval, changes)
+                lambda tx: schedule_checks(tx, self._context, self._check_interval, changes)
             )
             self._planned_at = now
 
-    async def _run_query(self, query: Question) -> None:
+    async def _run_query(self, query: PolicyQuery) -> None:
         """Send a query and process the response. Errors from ФЕРЗЛ and EMIAS propagate to the caller."""
         request_id = query.request
         if query.token is None:
             response = await self._client.ask(query.number, request_id)
         else:
             response = await self._client.fetch(query.token, request_id)
-        if isinstance(response, Later):
+        if isinstance(response, DeferredResponse):
             await self._database.write(
-                partial(keep_token, context=self._context, request=request_id, token=response.token)
+                partial(store_token, context=self._context, request=request_id, token=response.token)
             )
             return
         refs = await self._database.read(lambda tx: records_to_read(tx, self._context, request_id, response))
         if refs:
             await self._poller.backlog(refs)
         await self._database.write(
-            lambda tx: take_answer(tx, self._context, request_id, response, self._check_interval)
+            lambda tx: apply_response(tx, self._context, request_id, response, self._check_interval)
         )
 
     def _next_delay(self) -> float:
         """Return the delay before the next query, in seconds."""
-        return min(self._base_delay_seconds * 2.0 ** min(self._failures, 20), LONGEST_REST)
+        return min(self._base_delay_seconds * 2.0 ** min(self._failures, 20), MAX_BACKOFF_SECONDS)

@@ -10,20 +10,20 @@ from typing import Final
 
 import msgspec
 
-from medmost.app import TEMPLATES
+from medmost.app import TEMPLATES_DIR
 from medmost.config import Config
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.insurance import RegisteredPerson, RegisteredPolicy
 from medmost.features.insurance.statuses import Statuses, load_statuses
-from medmost.systems.http.aiohttp_transport import AiohttpTransport, way_of
-from medmost.systems.http.transport import HttpRequest, NoAnswer, Transport
+from medmost.systems.http.aiohttp_transport import AiohttpTransport, connection_options
+from medmost.systems.http.transport import HttpRequest, NoResponse, Transport
 from medmost.systems.settings import FerzlSettings
 from medmost.systems.soap.envelope import (
     CONTENT_TYPES,
+    InvalidEnvelope,
     Message,
-    NoEnvelope,
     Templates,
-    enveloped,
+    build_envelope,
     read_message,
     text_of,
 )
@@ -31,7 +31,7 @@ from medmost.systems.soap.envelope import (
 ACTION: Final = "http://ffoms.ru/services/tfoms/"
 
 
-DEADLINE: Final = 20.0
+TIMEOUT_SECONDS: Final = 20.0
 """The request timeout in seconds."""
 
 
@@ -39,13 +39,13 @@ READY, FAILED = "готов", "ошибка"
 """The final statuses of a deferred response. Any other status means that it is still pending."""
 
 
-class Later(msgspec.Struct, frozen=True):
+class DeferredResponse(msgspec.Struct, frozen=True):
     """A deferred response, which can be fetched later with this token."""
 
     token: str
 
 
-class InsuranceRegister:
+class FerzlClient:
     """The ФЕРЗЛ client. The policy number is the only personal data that it sends."""
 
     def __init__(
@@ -58,7 +58,7 @@ class InsuranceRegister:
         self._settings, self._transport, self._templates = settings, transport, templates
         self._statuses = statuses or load_statuses()
 
-    async def ask(self, number: str, request: str) -> RegisteredPerson | Later:
+    async def ask(self, number: str, request: str) -> RegisteredPerson | DeferredResponse:
         """Query a patient's active policy and assigned clinics.
 
         Args:
@@ -70,10 +70,12 @@ class InsuranceRegister:
         """
         return await self._call("getPersonData", "ferzl-ask", request, number=number)
 
-    async def fetch(self, token: str, request: str) -> RegisteredPerson | Later:
+    async def fetch(self, token: str, request: str) -> RegisteredPerson | DeferredResponse:
         """Poll for a deferred response. Raise the same errors as `ask`."""
         response = await self._call("getPersonDataPoll", "ferzl-fetch", request, token=token)
-        return Later(response.token or token) if isinstance(response, Later) else response
+        return (
+            DeferredResponse(response.token or token) if isinstance(response, DeferredResponse) else response
+        )
 
     def renew_token(self, settings: FerzlSettings) -> None:
         """Use the access token from these settings for subsequent requests."""
@@ -91,10 +93,10 @@ class InsuranceRegister:
 
     async def _call(
         self, action: str, template: str, request_id: str, **values: str
-    ) -> RegisteredPerson | Later:
+    ) -> RegisteredPerson | DeferredResponse:
         namespace = self._settings.namespace.rstrip("/")
         body = self._templates.fill(template, namespace=namespace, request=request_id, **values)
-        message = await self._send(enveloped(str(body)), action)
+        message = await self._send(build_envelope(str(body)), action)
         if message.name == "Fault":
             raise _rejection("Fault", message.text("faultstring"))
         if message.text("externalRequestId") != request_id:
@@ -106,11 +108,11 @@ class InsuranceRegister:
         if self._settings.token:
             headers["X-Auth-Token"] = self._settings.token
         request = HttpRequest(
-            method="POST", url=self._settings.url, headers=headers, body=body, timeout=DEADLINE
+            method="POST", url=self._settings.url, headers=headers, body=body, timeout=TIMEOUT_SECONDS
         )
         try:
             response = await self._transport(request)
-        except NoAnswer as error:
+        except NoResponse as error:
             ru, en = "не отвечает", f"no response ({error})"
             if error.obstacle is not None:
                 ru, en = error.obstacle.ru, error.obstacle.en
@@ -123,7 +125,7 @@ class InsuranceRegister:
             )
         try:
             return read_message(response.body, response.headers)
-        except NoEnvelope:
+        except InvalidEnvelope:
             ru, en = (
                 f"ответ не SOAP (код {response.status})",
                 f"the response is not SOAP (status {response.status})",
@@ -131,7 +133,7 @@ class InsuranceRegister:
             raise _invalid_response(ru, en) from None
 
 
-def read_person(message: Message, statuses: Statuses) -> RegisteredPerson | Later:
+def read_person(message: Message, statuses: Statuses) -> RegisteredPerson | DeferredResponse:
     """Parse a response. A response without a person means that the registry found no match.
 
     Raises:
@@ -146,7 +148,7 @@ def read_person(message: Message, statuses: Statuses) -> RegisteredPerson | Late
         if status == FAILED:
             raise _rejection(status, "")
         pending = (token or status) and status != READY
-        return Later(token) if pending else RegisteredPerson()
+        return DeferredResponse(token) if pending else RegisteredPerson()
     policies = [
         RegisteredPolicy(text_of(item, "enp"), statuses.is_valid_policy(text_of(item, "pcyStatus")))
         for item in person.iterfind("{*}policy/{*}policyItems")
@@ -177,14 +179,14 @@ def _invalid_response(ru: str, en: str) -> Transient:
     return Transient("MM-FERZL-ANSWER", f"ФЕРЗЛ: {ru}", f"ФЕРЗЛ: {en}")
 
 
-def insurance_register(config: Config) -> InsuranceRegister | None:
+def create_ferzl_client(config: Config) -> FerzlClient | None:
     """Return the ФЕРЗЛ client, or None if no URL is configured."""
     ferzl = config.systems.ferzl
     if not ferzl.url:
         return None
-    overrides = config.folder / TEMPLATES
+    overrides = config.folder / TEMPLATES_DIR
     statuses = load_statuses(overrides)
     transport = AiohttpTransport(
-        connections=1, connect=config.systems.gosuslugi.connect, way=way_of("", "", ferzl.ca)
+        connections=1, connect=config.systems.gosuslugi.connect, way=connection_options("", "", ferzl.ca)
     )
-    return InsuranceRegister(ferzl, transport, Templates(overrides), statuses)
+    return FerzlClient(ferzl, transport, Templates(overrides), statuses)

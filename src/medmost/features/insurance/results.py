@@ -11,7 +11,7 @@ from medmost.domain.insurance import (
     RegisterFinding,
     compare_policy,
 )
-from medmost.features.insurance.schedule import FETCHED_EVERY, POLICY, digest_of, note_policy
+from medmost.features.insurance.schedule import FETCH_INTERVAL_SECONDS, POLICY, digest_of, snapshot_policy
 from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import PolicyCheck
 from medmost.store.history import events, journal
@@ -25,15 +25,15 @@ from medmost.sync.pairs.link_review import report_death
 
 DIFFERS: Final = "MM-FERZL-DIFFERS"
 UNKNOWN_STATUS: Final = "MM-FERZL-STATUS"
-STANDS: Final = 3 * 86_400.0
+NOTIFY_AFTER_SECONDS: Final = 3 * 86_400.0
 """Seconds that a discrepancy must persist before an operator is notified."""
 
 
-def keep_token(tx: Transaction, context: Context, request: str, token: str) -> None:
+def store_token(tx: Transaction, context: Context, request: str, token: str) -> None:
     """Store the token of a deferred response and schedule the next poll."""
-    check = policy_checks.waiting_for(tx, request)
+    check = policy_checks.by_request_id(tx, request)
     if check is not None:
-        check.token, check.next_at = token, context.clock.now() + FETCHED_EVERY
+        check.token, check.next_at = token, context.clock.now() + FETCH_INTERVAL_SECONDS
         policy_checks.save(tx, [check])
 
 
@@ -52,7 +52,7 @@ def records_to_read(
     return [(POLICY, policy.pair.emias.ref) for policy in rows if policy.pair.emias.ref]
 
 
-def take_answer(
+def apply_response(
     tx: Transaction, context: Context, request: str, person: RegisteredPerson, every: float
 ) -> RegisterFinding | None:
     """Compare a response with the current policy in EMIAS and store the result.
@@ -74,7 +74,7 @@ def take_answer(
     if comparison.finding is RegisterFinding.OTHER_POLICY:
         new_policy = extend_confirmed_link(tx, context, row.pair.id, comparison.other, "ferzl")
         if new_policy is not None:
-            note_policy(context, check, new_policy)
+            snapshot_policy(context, check, new_policy)
             comparison = compare_policy(new_policy.pair.emias.now or {}, person)
     _store_finding(tx, context, check, comparison, person, every)
     entry = {"act": "policy.answer", "finding": comparison.finding.value}
@@ -102,20 +102,20 @@ def _store_finding(
         check.digest, check.since, check.told_at = digest, now, None
     differs = finding in DIFFERENCES
     unknown = bool(comparison.other) and not _policies_with_number(tx, context, comparison.other)
-    persisted = now - (check.since or now) >= STANDS
+    persisted = now - (check.since or now) >= NOTIFY_AFTER_SECONDS
     unknown_status = finding is RegisterFinding.UNKNOWN_STATUS
     if differs and check.told_at is None and (persisted or unknown or unknown_status):
         check.told_at = now
         events.add_event(tx, now, "insurance", "", POLICY, UNKNOWN_STATUS if unknown_status else DIFFERS)
     check.request = check.token = None
     check.finding, check.answered_at = finding.value, now
-    check.next_at = now + (STANDS if differs else interval_seconds)
+    check.next_at = now + (NOTIFY_AFTER_SECONDS if differs else interval_seconds)
     policy_checks.save(tx, [check])
 
 
 def _pending_check(tx: Transaction, context: Context, request_id: str) -> tuple[PolicyCheck, PairRow] | None:
     """Return the check that is waiting for this response and its policy, or None."""
-    check = policy_checks.waiting_for(tx, request_id)
+    check = policy_checks.by_request_id(tx, request_id)
     if check is None or check.pair is None:
         return None
     row = context.stored(tx, [check.pair]).get(check.pair)

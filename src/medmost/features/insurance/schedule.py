@@ -25,16 +25,16 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
 POLICY: Final = "policy"
-FETCHED_EVERY: Final = 60.0
+FETCH_INTERVAL_SECONDS: Final = 60.0
 """Seconds between polls for a deferred response."""
-PLANNED_AT_ONCE: Final = 1000
+SCHEDULE_BATCH_SIZE: Final = 1000
 _MIN_RETRY_SECONDS: Final = 5.0
 _COMPARED_FIELDS: Final = ("policy_number", "status", "clinic_oid")
 _POLICY_NUMBER_LENGTH: Final = 16
 """The length of a policy number that the registry accepts. Temporary certificate numbers are shorter."""
 
 
-class Question(msgspec.Struct, frozen=True, kw_only=True):
+class PolicyQuery(msgspec.Struct, frozen=True, kw_only=True):
     """A query about a policy holder.
 
     `token` is set if the query was already sent and its deferred response must be fetched.
@@ -45,7 +45,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     token: str | None = None
 
 
-class News(msgspec.Struct, frozen=True):
+class LinkChanges(msgspec.Struct, frozen=True):
     """The changes since checks were last scheduled.
 
     Attributes:
@@ -57,19 +57,22 @@ class News(msgspec.Struct, frozen=True):
     changed: list[int]
 
 
-def look_for_news(tx: Transaction) -> News:
+def find_link_changes(tx: Transaction) -> LinkChanges:
     """Scan all linked patients for changes. This is read-only, so it does not block writers."""
-    return News(policy_checks.unplanned(tx, PLANNED_AT_ONCE), policy_checks.changed(tx, PLANNED_AT_ONCE))
+    return LinkChanges(
+        policy_checks.unscheduled_links(tx, SCHEDULE_BATCH_SIZE),
+        policy_checks.changed(tx, SCHEDULE_BATCH_SIZE),
+    )
 
 
-def plan_questions(tx: Transaction, context: Context, every: float, news: News) -> None:
+def schedule_checks(tx: Transaction, context: Context, every: float, news: LinkChanges) -> None:
     """Schedule checks for newly linked patients, and move checks forward for changed policies.
 
     `every` is the interval in seconds within which every patient is checked. A link that is more than a day
     old gets a random time within that interval.
     """
     now = context.clock.now()
-    policy_checks.plan(
+    policy_checks.schedule_first_checks(
         tx,
         [
             (link, now if now - created_at < DAY else now + every * context.jitter())
@@ -87,21 +90,21 @@ def plan_questions(tx: Transaction, context: Context, every: float, news: News) 
         if _policy_digest(context, row) != check.shown:
             changed_links.append(check.link)
     policy_checks.save(tx, checks)
-    policy_checks.hurry(tx, changed_links)
-    policy_checks.hurry_doubted(tx, ATTRIBUTES)
+    policy_checks.expedite(tx, changed_links)
+    policy_checks.expedite_conflicted(tx, ATTRIBUTES)
 
 
-def next_question(tx: Transaction, context: Context) -> Question | None:
+def next_query(tx: Transaction, context: Context) -> PolicyQuery | None:
     """Return the next due query, or None. The query is recorded before it is sent."""
     now = context.clock.now()
     if stages.stages(tx)[POLICY].stage == Stage.STOPPED:
         return None
     while (check := policy_checks.due(tx, now)) is not None:
         if check.request and check.token and now < (check.asked_at or 0.0) + DAY:
-            check.next_at = now + FETCHED_EVERY
+            check.next_at = now + FETCH_INTERVAL_SECONDS
             policy_checks.save(tx, [check])
-            return Question(request=check.request, number="", token=check.token)
-        row = present_policy(tx, context, check.link)
+            return PolicyQuery(request=check.request, number="", token=check.token)
+        row = current_policy(tx, context, check.link)
         number = str((row.pair.emias.now or {}).get("policy_number")) if row is not None else ""
         check.request = check.token = None
         check.next_at = now + (DAY if row is not None else _retry_delay(tx, context, check.link))
@@ -124,16 +127,16 @@ def _retry_delay(tx: Transaction, context: Context, link: int) -> float:
 
 def _record_query(
     tx: Transaction, context: Context, check: PolicyCheck, row: PairRow, number: str
-) -> Question:
+) -> PolicyQuery:
     now = context.clock.now()
     check.request, check.asked_at = str(uuid4()), now
-    note_policy(context, check, row)
+    snapshot_policy(context, check, row)
     policy_checks.save(tx, [check])
     journal.append(tx, context.writer, now, {"act": "policy.ask", "link": check.link}, [row.pair.id])
-    return Question(request=check.request, number=number)
+    return PolicyQuery(request=check.request, number=number)
 
 
-def present_policy(tx: Transaction, context: Context, link: int) -> PairRow | None:
+def current_policy(tx: Transaction, context: Context, link: int) -> PairRow | None:
     """Return a linked patient's policy in EMIAS, preferring one that is not closed."""
     link_row = links.by_id(tx, context.cipher, link)
     if link_row is None or link_row.suspension not in (
@@ -156,7 +159,7 @@ def present_policy(tx: Transaction, context: Context, link: int) -> PairRow | No
     )
 
 
-def note_policy(context: Context, check: PolicyCheck, row: PairRow) -> None:
+def snapshot_policy(context: Context, check: PolicyCheck, row: PairRow) -> None:
     """Record which policy a check refers to, with its EMIAS version and a digest of its fields."""
     check.pair, check.version, check.shown = row.pair.id, row.pair.emias.version, _policy_digest(context, row)
 

@@ -19,14 +19,14 @@ import structlog
 from medmost.app import App
 from medmost.config import Config
 from medmost.config.secrets import signing_key
-from medmost.crypto.master_key import denied
+from medmost.crypto.master_key import service_denied
 from medmost.crypto.signing_key import PublicKey, SigningKey, is_signed
 from medmost.domain.errors import Fatal, MedmostError, Transient
 from medmost.features.checks.schemas import CheckFinding, Severity
 from medmost.features.journal import checkpoints
 from medmost.features.journal.checkpoint_file import add_checkpoints, read_checkpoints, unavailable
-from medmost.features.journal.checkpoints import Checkpoint, key_name
-from medmost.features.journal.rfc3161 import StampUnavailable, ask_for_stamp
+from medmost.features.journal.checkpoints import Checkpoint, key_fingerprint
+from medmost.features.journal.rfc3161 import StampUnavailable, request_timestamp
 from medmost.features.notifications.state import Event
 from medmost.store.history.journal_chain import ConfirmedHead
 from medmost.store.transaction import Transaction
@@ -35,7 +35,7 @@ log = structlog.get_logger()
 T = TypeVar("T")
 DAY: Final = 86400.0
 LOOKS_SECONDS: Final = 60.0
-FILE_SECONDS: Final = 30.0
+FILE_TIMEOUT_SECONDS: Final = 30.0
 """The timeout for file operations, which can block forever if a network mount is unavailable."""
 
 
@@ -98,14 +98,14 @@ class Anchoring:
         """
         try:
             if sign:
-                self._stamp_error = (await self.make_checkpoint()).no_stamp
-            await self.bring_outside()
+                self._stamp_error = (await self.create_checkpoint()).no_stamp
+            await self.copy_to_external_file()
         except Transient as error:
             log.warning("journal checkpoint could not be stored externally", code=error.code, reason=error.en)
             return error
         return self._stamp_error
 
-    async def make_checkpoint(
+    async def create_checkpoint(
         self, on_snapshot: Callable[[Transaction], None] = lambda _: None, *, always_stamp: bool = False
     ) -> NewCheckpoint:
         """Sign the current state of the journal. The first checkpoint of each day is also timestamped.
@@ -121,18 +121,18 @@ class Anchoring:
 
         def build_statement(tx: Transaction) -> str:
             on_snapshot(tx)
-            return checkpoints.state_heads(tx, app.context.cipher, now, int(app.context.keep.journal))
+            return checkpoints.current_statement(tx, app.context.cipher, now, int(app.context.keep.journal))
 
         statement = await app.database.read(build_statement)
         public_key, signature = await asyncio.to_thread(_sign, self._key, statement.encode())
         stamp = b""
         if self._settings.stamps and (always_stamp or last_stamped_at // DAY != now // DAY):
             try:
-                stamp = await asyncio.to_thread(ask_for_stamp, self._settings.stamps, statement.encode())
+                stamp = await asyncio.to_thread(request_timestamp, self._settings.stamps, statement.encode())
             except StampUnavailable as error:
                 no_stamp = error
         checkpoint = Checkpoint(
-            statement=statement, key=key_name(public_key), signature=signature, stamp=stamp
+            statement=statement, key=key_fingerprint(public_key), signature=signature, stamp=stamp
         )
         await app.database.write(lambda tx: checkpoints.add(tx, checkpoint))
         if last_created_at // DAY != now // DAY:
@@ -140,10 +140,10 @@ class Anchoring:
             await app.notifier.event(Event(kind="checkpoint", at=at, system="", code=checkpoint.digest()))
         return NewCheckpoint(checkpoint, no_stamp)
 
-    async def bring_outside(self) -> None:
+    async def copy_to_external_file(self) -> None:
         """Append any missing checkpoints to the external file. Raise `FileUnavailable` on failure."""
         if self._settings.file:
-            stored = await self._app.database.read(lambda tx: checkpoints.later(tx, 0.0))
+            stored = await self._app.database.read(lambda tx: checkpoints.created_after(tx, 0.0))
             await self._with_file(lambda path: add_checkpoints(path, stored))
 
     async def confirmed_heads(self) -> list[ConfirmedHead]:
@@ -154,7 +154,7 @@ class Anchoring:
             FileUnavailable: If the external file cannot be read.
         """
         public_key = await asyncio.to_thread(self._key.public)
-        stored = await self._app.database.read(lambda tx: checkpoints.later(tx, 0.0))
+        stored = await self._app.database.read(lambda tx: checkpoints.created_after(tx, 0.0))
         if self._settings.file:
             stored += await self._with_file(lambda path: list(read_checkpoints(path)))
         return await asyncio.to_thread(_verified_heads, stored, public_key)
@@ -163,28 +163,28 @@ class Anchoring:
         path = self._app.config.folder / self._settings.file
         future = asyncio.get_running_loop().run_in_executor(self._file_thread, call, path)
         try:
-            return await asyncio.wait_for(future, FILE_SECONDS)
+            return await asyncio.wait_for(future, FILE_TIMEOUT_SECONDS)
         except TimeoutError as error:
-            ru = f"{path} не отвечает {FILE_SECONDS:.0f} с"
-            raise unavailable(ru, f"{path} did not respond within {FILE_SECONDS:.0f} s") from error
+            ru = f"{path} не отвечает {FILE_TIMEOUT_SECONDS:.0f} с"
+            raise unavailable(ru, f"{path} did not respond within {FILE_TIMEOUT_SECONDS:.0f} s") from error
 
 
 async def check_anchoring(app: App) -> list[CheckFinding]:
     """Create a checkpoint and report whether it was stored externally, with a remedy if it was not."""
     settings, key = app.config.journal, app.config.references.get("journal.key", "")
     if not key:
-        return [] if app.config.environment.name == "stand" else [_finding("warning", *NO_KEY)]
+        return [] if app.config.environment.name == "stand" else [_finding("warning", *NO_KEY_WARNING)]
     anchoring = Anchoring(app)
     try:
-        new = await anchoring.make_checkpoint(always_stamp=True)
-        await anchoring.bring_outside()
+        new = await anchoring.create_checkpoint(always_stamp=True)
+        await anchoring.copy_to_external_file()
         if new.no_stamp is not None:
             raise new.no_stamp
     except MedmostError as error:
         todo = (f"устраните причину ({error.code})", f"fix the cause ({error.code})")
         return [_finding("problem", (error.ru, error.en), todo)]
     if not (settings.file or settings.stamps):
-        return [_finding("warning", *STAYS_HERE)]
+        return [_finding("warning", *LOCAL_ONLY_WARNING)]
     destinations = ", ".join(destination for destination in (settings.file, settings.stamps) if destination)
     message = (
         f"контрольная точка журнала вышла наружу: {destinations}",
@@ -193,14 +193,14 @@ async def check_anchoring(app: App) -> list[CheckFinding]:
     return [_finding("ok", message)]
 
 
-NO_KEY: Final = (
+NO_KEY_WARNING: Final = (
     (
         "целость журнала подтверждает только эта машина",
         "the journal's integrity can only be verified on this machine",
     ),
     ("задайте journal.key и journal.file", "set journal.key and journal.file"),
 )
-STAYS_HERE: Final = (
+LOCAL_ONLY_WARNING: Final = (
     ("контрольные точки журнала остаются на этой машине", "the journal's checkpoints stay on this machine"),
     (
         "задайте journal.file на другой машине или службу меток времени, journal.stamps",
@@ -227,12 +227,12 @@ def _sign(key: SigningKey, body: bytes) -> tuple[PublicKey, bytes]:
     public_key, signature = key.public(), key.sign(body)
     if not is_signed(public_key, body, signature):
         ru, en = "подпись не сходится с открытым ключом", "the signature does not match the public key"
-        raise denied(ru, en)
+        raise service_denied(ru, en)
     return public_key, signature
 
 
 def _verified_heads(stored: list[Checkpoint], public_key: PublicKey) -> list[ConfirmedHead]:
-    name = key_name(public_key)
+    name = key_fingerprint(public_key)
     return [
         head
         for checkpoint in {checkpoint.statement: checkpoint for checkpoint in stored}.values()

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from medmost.domain.errors import Transient
-from medmost.features.journal.checkpoints import MARK, Checkpoint, read_line
+from medmost.features.journal.checkpoints import CHECKPOINT_PREFIX, Checkpoint, read_line
 from medmost.files.access import reason
 
 
@@ -24,7 +24,7 @@ def read_checkpoints(path: Path) -> Iterator[Checkpoint]:
         with path.open("rb") as file:
             for line in file:
                 try:
-                    if line.startswith(MARK):
+                    if line.startswith(CHECKPOINT_PREFIX):
                         yield read_line(line)
                 except ValueError:  # an interrupted write; the checkpoint is appended again later
                     continue

@@ -17,10 +17,10 @@ from medmost.crypto.cipher import Cipher
 from medmost.crypto.signing_key import PublicKey, as_pem
 from medmost.store.history import journal
 from medmost.store.history.journal_chain import ConfirmedHead
-from medmost.store.rows import insert_once, rows_of
+from medmost.store.rows import insert_once, select_rows
 from medmost.store.transaction import Transaction
 
-MARK: Final = b"checkpoint "
+CHECKPOINT_PREFIX: Final = b"checkpoint "
 """The prefix of a checkpoint line."""
 Entry = tuple[int, str]
 """The sequence number and hexadecimal hash of a journal entry."""
@@ -64,7 +64,7 @@ class Checkpoint(msgspec.Struct, frozen=True, kw_only=True):
         return msgspec.json.decode(self.statement, type=Statement)
 
     def line(self) -> bytes:
-        return MARK + msgspec.json.encode(self) + b"\n"
+        return CHECKPOINT_PREFIX + msgspec.json.encode(self) + b"\n"
 
     def digest(self) -> str:
         """Return the statement's SHA-256 in groups of four digits, so no part looks like a phone number."""
@@ -74,17 +74,17 @@ class Checkpoint(msgspec.Struct, frozen=True, kw_only=True):
 
 def read_line(line: bytes) -> Checkpoint:
     """Parse a checkpoint line. Raise `ValueError` if it is invalid."""
-    return msgspec.json.decode(line.removeprefix(MARK), type=Checkpoint)
+    return msgspec.json.decode(line.removeprefix(CHECKPOINT_PREFIX), type=Checkpoint)
 
 
-def key_name(key: PublicKey) -> str:
+def key_fingerprint(key: PublicKey) -> str:
     """Return a short fingerprint of a public key."""
     return hashlib.sha256(as_pem(key).encode()).hexdigest()[:16]
 
 
-def state_heads(tx: Transaction, cipher: Cipher, now: float, keep_days: int) -> str:
+def current_statement(tx: Transaction, cipher: Cipher, now: float, keep_days: int) -> str:
     """Return a statement of the journal's current state, as canonical JSON."""
-    deleted = {writer: entry for writer, entry in journal.beginnings(tx, cipher).items() if entry[0]}
+    deleted = {writer: entry for writer, entry in journal.chain_starts(tx, cipher).items() if entry[0]}
     statement = Statement(
         at=round(now, 3),
         heads=_with_hex_digests(journal.heads(tx)),
@@ -102,9 +102,9 @@ def add(tx: Transaction, checkpoint: Checkpoint) -> None:
     insert_once(tx, "signed_checkpoint", at=checkpoint.read().at, **msgspec.structs.asdict(checkpoint))
 
 
-def later(tx: Transaction, since: float) -> list[Checkpoint]:
+def created_after(tx: Transaction, since: float) -> list[Checkpoint]:
     """Return the checkpoints created after the time `since`, oldest first."""
-    return rows_of(tx, Checkpoint, "signed_checkpoint", "WHERE at > ? ORDER BY at", (since,))
+    return select_rows(tx, Checkpoint, "signed_checkpoint", "WHERE at > ? ORDER BY at", (since,))
 
 
 def last_times(tx: Transaction) -> tuple[float, float]:

@@ -12,9 +12,9 @@ import typer
 from medmost.domain.errors import Fatal
 from medmost.features.exports.schemas import Export
 from medmost.features.journal.schemas import ShowJournalKey, VerifyJournal, WriteJournal
-from medmost.terminal.execute import actor, ask, ended_by, finish, perform
+from medmost.terminal.execute import actor, ask, exit_for_error, finish, perform
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, out, tell
+from medmost.terminal.output import lang, out, print_localized
 
 if TYPE_CHECKING:
     from medmost.crypto.signing_key import PublicKey
@@ -96,7 +96,7 @@ def export(
                 "С --to журнал выгружается целиком",
                 "--to exports the entire journal and cannot be filtered",
             )
-            raise ended_by(Fatal("MM-CLI-EXPORT", ru, en))
+            raise exit_for_error(Fatal("MM-CLI-EXPORT", ru, en))
         ask(config, WriteJournal(file=str(to.resolve())), json=False, shown=show_file)
     code, result = perform(config, Export(what="journal", act=act, actor=who, way=way, by=actor()))
     for row in result["rows"]:
@@ -114,14 +114,14 @@ def key(config: Config = None) -> None:
 # ---------------------------------------------------------------- output
 def show_file(result: dict[str, Any]) -> None:
     count, file = result["entries"], result["file"]
-    tell(f"Записей: {count}, файл {file}", f"{count} entries in {file}")
+    print_localized(f"Записей: {count}, файл {file}", f"{count} entries in {file}")
 
 
 def show_faults(result: dict[str, Any]) -> None:
     faults = result["broken" if lang() == "en" else "broken_ru"]
     if not faults:
         piped_message = ("Журнал цел", "The journal is whole")  # scripts match this text in piped output
-        tell(
+        print_localized(
             *(
                 ("Записи журнала не изменены", "The journal has not been altered")
                 if out.is_terminal
@@ -129,26 +129,26 @@ def show_faults(result: dict[str, Any]) -> None:
             )
         )
     for fault in faults:
-        tell(f"Журнал нарушен: {fault}", f"The journal is broken: {fault}", style="red")
+        print_localized(f"Журнал нарушен: {fault}", f"The journal is broken: {fault}", style="red")
 
 
 def show_proof(proof: dict[str, Any]) -> None:
-    from medmost.store.history.journal_chain import day_and_hour
+    from medmost.store.history.journal_chain import format_utc_time
 
     show_faults(proof)
     count = proof["entries"]
-    tell(f"Записей: {count}", f"Entries: {count}")
+    print_localized(f"Записей: {count}", f"Entries: {count}")
     if proof["until"]:
-        until = day_and_hour(proof["until"])
-        tell(f"Последняя контрольная точка: {until}", f"The last checkpoint: {until}")
+        until = format_utc_time(proof["until"])
+        print_localized(f"Последняя контрольная точка: {until}", f"The last checkpoint: {until}")
     if count := proof["deleted"]:
         days = proof["keep_days"]
         ru = f"Удалено по сроку хранения ({days} дн.): {count}"
-        tell(ru, f"Deleted after the retention period ({days} days): {count}")
+        print_localized(ru, f"Deleted after the retention period ({days} days): {count}")
     if count := proof["stamps"]:
-        since = day_and_hour(proof["stamped_since"])
+        since = format_utc_time(proof["stamped_since"])
         ru = f"Меток времени: {count}, первая {since}"
-        tell(ru, f"Timestamps: {count}, starting {since}")
+        print_localized(ru, f"Timestamps: {count}, starting {since}")
     if count := proof["unchecked_stamps"]:
         ru = f"Меток времени не проверено: {count}, укажите --authority"
-        tell(ru, f"Timestamps not verified: {count}; specify --authority")
+        print_localized(ru, f"Timestamps not verified: {count}; specify --authority")

@@ -16,20 +16,26 @@ import msgspec
 import orjson
 
 from medmost.crypto.signing_key import PublicKey, is_signed
-from medmost.features.journal.checkpoints import MARK, Checkpoint, Statement, key_name, read_line
-from medmost.features.journal.rfc3161 import is_stamped, stamped_at
-from medmost.files.access import hand_over
+from medmost.features.journal.checkpoints import (
+    CHECKPOINT_PREFIX,
+    Checkpoint,
+    Statement,
+    key_fingerprint,
+    read_line,
+)
+from medmost.features.journal.rfc3161 import stamped_at, verify_timestamp
+from medmost.files.access import inherit_owner
 from medmost.store.history import journal
-from medmost.store.history.journal_chain import ChainCheck, Fault, day_and_hour
+from medmost.store.history.journal_chain import ChainCheck, Fault, format_utc_time
 from medmost.store.transaction import Transaction
 
 DAY: Final = 86400.0
 HASH_DIGITS: Final = 64
-LATE: Final = 3600.0
+MAX_TIMESTAMP_DELAY_SECONDS: Final = 3600.0
 """The maximum delay in seconds between a checkpoint and its timestamp."""
 
 
-class Proof(msgspec.Struct, kw_only=True):
+class VerificationResult(msgspec.Struct, kw_only=True):
     """The result of verifying exported files.
 
     Attributes:
@@ -69,7 +75,7 @@ class JournalFile:
         """Append the checkpoints and rename the file. The last one must cover exactly these entries."""
         with self._temp_path.open("ab") as file:
             file.writelines(checkpoint.line() for checkpoint in checkpoints)
-        hand_over(self._temp_path)
+        inherit_owner(self._temp_path)
         self._temp_path.replace(self.path)
 
 
@@ -85,7 +91,7 @@ def verify_files(
     keys: Sequence[PublicKey],
     authority: Path | None = None,
     digests: Iterable[str] = (),
-) -> Proof:
+) -> VerificationResult:
     """Verify an exported journal, together with any checkpoint files that were stored externally.
 
     Args:
@@ -112,7 +118,7 @@ def verify_files(
             ru, en = f"нет контрольной точки {digest}", f"the checkpoint {digest} is missing"
             faults.append(Fault(ru, en))
     stamp_times, unchecked = _check_stamps(signed, authority, faults)
-    return Proof(
+    return VerificationResult(
         entries=check.entries,
         until=None if last is None else last.at,
         deleted=sum(seq for seq, _ in deleted.values()),
@@ -136,11 +142,11 @@ def _signed_checkpoints(
     """Return the checkpoints that are signed by one of `keys`, oldest first. Add errors to `faults`."""
     verified: dict[tuple[str, bytes], _VerifiedCheckpoint] = {}
     times_by_unknown_key: dict[str, list[float]] = {}
-    by_name = {key_name(key): key for key in keys}
+    by_name = {key_fingerprint(key): key for key in keys}
     for path in paths:
-        exported = any(not line.startswith(MARK) for _, line in _lines(path))
+        exported = any(not line.startswith(CHECKPOINT_PREFIX) for _, line in _lines(path))
         for line_number, line in _lines(path):
-            if not line.startswith(MARK):
+            if not line.startswith(CHECKPOINT_PREFIX):
                 continue
             try:
                 checkpoint = read_line(line)
@@ -153,7 +159,7 @@ def _signed_checkpoints(
             if key is None:
                 times_by_unknown_key.setdefault(checkpoint.key, []).append(statement.at)
             elif not is_signed(key, checkpoint.statement.encode(), checkpoint.signature):
-                when = day_and_hour(statement.at)
+                when = format_utc_time(statement.at)
                 ru, en = f"контрольная точка {when} изменена", f"the checkpoint of {when} was changed"
                 faults.append(Fault(ru, en))
             else:
@@ -161,7 +167,7 @@ def _signed_checkpoints(
                 if exported or identity not in verified:
                     verified[identity] = _VerifiedCheckpoint(checkpoint, statement, exported)
     for name, times in times_by_unknown_key.items():
-        first, last = day_and_hour(min(times)), day_and_hour(max(times))
+        first, last = format_utc_time(min(times)), format_utc_time(max(times))
         faults.append(
             Fault(
                 f"контрольные точки с {first} по {last} ({len(times)}) подписаны другим ключом, {name}",
@@ -173,7 +179,7 @@ def _signed_checkpoints(
 
 def _verify_entries(path: Path, check: ChainCheck, faults: list[Fault]) -> None:
     for line_number, line in _lines(path):
-        if line.startswith(MARK):
+        if line.startswith(CHECKPOINT_PREFIX):
             continue
         text = line[HASH_DIGITS + 1 :].rstrip(b"\n")
         try:
@@ -205,7 +211,7 @@ def _find_early_deletions(statements: Sequence[Statement]) -> Iterator[Fault]:
                 first_covering
                 and statements[first_covering - 1].at > statement.at - (statement.keep_days - 1) * DAY
             ):
-                when = day_and_hour(statements[first_covering - 1].at)
+                when = format_utc_time(statements[first_covering - 1].at)
                 yield Fault(
                     f"{writer}: записи до {deleted} удалены раньше срока, часть из них сделана после {when}",
                     f"{writer}: entries up to {deleted} were deleted before the retention period ended; "
@@ -226,10 +232,10 @@ def _check_stamps(
         if authority is None:
             unchecked += 1
             continue
-        when = day_and_hour(statement.at)
+        when = format_utc_time(statement.at)
         try:
             at = stamped_at(checkpoint.stamp)
-            valid = is_stamped(checkpoint.stamp, checkpoint.statement.encode(), authority)
+            valid = verify_timestamp(checkpoint.stamp, checkpoint.statement.encode(), authority)
         except ValueError:
             at, valid = 0.0, False
         if not valid:
@@ -238,12 +244,12 @@ def _check_stamps(
                 f"the checkpoint of {when} has an invalid timestamp",
             )
             faults.append(Fault(ru, en))
-        elif at > statement.at + LATE:
+        elif at > statement.at + MAX_TIMESTAMP_DELAY_SECONDS:
             faults.append(
                 Fault(
                     f"контрольная точка {when} сделана позже, чем в ней сказано: её метка времени — "
-                    f"{day_and_hour(at)}",
-                    f"the checkpoint of {when} is backdated: its timestamp is {day_and_hour(at)}",
+                    f"{format_utc_time(at)}",
+                    f"the checkpoint of {when} is backdated: its timestamp is {format_utc_time(at)}",
                 )
             )
         else:

@@ -15,7 +15,7 @@ from asn1crypto.tsp import TimeStampReq, TimeStampResp
 from medmost.domain.errors import Fatal, Transient
 
 SECONDS: Final = 20.0
-LARGEST: Final = 1_000_000
+MAX_RESPONSE_BYTES: Final = 1_000_000
 _MEDIA_TYPE_PREFIX: Final = "application/timestamp-"
 
 
@@ -23,7 +23,7 @@ class StampUnavailable(Transient):
     """The timestamp service did not return a valid timestamp."""
 
 
-def ask_for_stamp(url: str, body: bytes) -> bytes:
+def request_timestamp(url: str, body: bytes) -> bytes:
     """Request a timestamp for `body`, including the signer's certificate.
 
     Raises:
@@ -49,7 +49,7 @@ def ask_for_stamp(url: str, body: bytes) -> bytes:
         raise _unavailable(
             f"служба не отвечает ({name})", f"the service is not responding ({name})"
         ) from error
-    if http_response.status_code != 200 or len(http_response.content) > LARGEST:
+    if http_response.status_code != 200 or len(http_response.content) > MAX_RESPONSE_BYTES:
         status = http_response.status_code
         raise _unavailable(f"служба ответила кодом {status}", f"the service returned status {status}")
     try:
@@ -77,7 +77,7 @@ def stamped_at(stamp: bytes) -> float:
         raise ValueError("invalid timestamp") from error
 
 
-def is_stamped(stamp: bytes, body: bytes, authority: Path) -> bool:
+def verify_timestamp(stamp: bytes, body: bytes, authority: Path) -> bool:
     """Return whether `stamp` covers `body` and was issued by a service that `authority` certifies.
 
     OpenSSL performs the verification, so GOST timestamps are supported if its engine is configured. Raise

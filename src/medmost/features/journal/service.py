@@ -11,7 +11,7 @@ import orjson
 from medmost.app import App
 from medmost.crypto.signing_key import as_pem
 from medmost.domain.errors import Fatal, Transient
-from medmost.features.common.service import note
+from medmost.features.common.service import append_journal_entry
 from medmost.features.journal import checkpoints
 from medmost.features.journal.anchoring import Anchoring, journal_key
 from medmost.features.journal.checkpoint_file import FileUnavailable
@@ -30,13 +30,13 @@ from medmost.store.history import journal
 from medmost.store.history.journal_chain import ConfirmedHead, Fault
 from medmost.store.transaction import Transaction
 
-LONGEST_PAGE = 10_000
+MAX_PAGE_SIZE = 10_000
 
 
 async def list_journal(app: App, request: ListJournal) -> JournalPage:
     """Return a page of entries, newest first. `way` is a correlation ID, and `before` is the cursor."""
     filters = {"act": request.act or None, "actor": request.actor or None, "way": request.way or None}
-    limit = min(request.limit, LONGEST_PAGE)
+    limit = min(request.limit, MAX_PAGE_SIZE)
 
     def read(tx: Transaction) -> JournalPage:
         lines = journal.newest(
@@ -70,18 +70,18 @@ async def verify_journal(app: App, _: VerifyJournal) -> Verified:
 async def write_journal(app: App, request: WriteJournal) -> ExportedJournal:
     """Export the journal to a file. A new checkpoint is added so that every entry can be verified."""
     entry = {"act": "export", "what": "journal", "actor": request.actor}
-    await app.database.write(lambda tx: note(tx, app, entry))
+    await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     file, anchoring = JournalFile(Path(request.file)), Anchoring(app)
     try:
-        last_checkpoint_at = (await anchoring.make_checkpoint(file.write_entries)).checkpoint.read().at
-        signed = await app.database.read(lambda tx: checkpoints.later(tx, 0.0))
+        last_checkpoint_at = (await anchoring.create_checkpoint(file.write_entries)).checkpoint.read().at
+        signed = await app.database.read(lambda tx: checkpoints.created_after(tx, 0.0))
         await asyncio.to_thread(
             file.finish, [checkpoint for checkpoint in signed if checkpoint.read().at <= last_checkpoint_at]
         )
     except OSError as error:
         raise Fatal("MM-CLI-FILE", *reason(file.path, error)) from error
     with contextlib.suppress(FileUnavailable):  # `Anchoring.keep` already sends a notification for this
-        await anchoring.bring_outside()
+        await anchoring.copy_to_external_file()
     return ExportedJournal(request.file, file.entries)
 
 

@@ -10,13 +10,13 @@ from litestar import Response, get, post
 from medmost.auth.roles import Right
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.journal.schemas import JournalPage, ListJournal, VerifyJournal
-from medmost.web.filters import PLACES
-from medmost.web.guards import Asked, page_language
+from medmost.web.filters import MAX_DIGITS
+from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 JOURNAL: Final = {"right": Right.JOURNAL}
-ACTS: Final = (
+SUGGESTED_ACTIONS: Final = (
     "sign-in",
     "sign-in.refused",
     "conflict.resolve",
@@ -54,14 +54,14 @@ class Filter(msgspec.Struct, kw_only=True):
     people: str = ""
 
 
-def _parse_filter(request: Asked) -> Filter:
+def _parse_filter(request: WebRequest) -> Filter:
     names = Filter.__struct_fields__
     return Filter(**{name: request.query_params.get(name, "").strip() for name in names})
 
 
 def _build_request(form: Filter, before: str = "") -> ListJournal:
     """Convert the form values to a request. `before` is the Unix time at which the previous page ended."""
-    before_valid = before.isascii() and before.replace(".", "", 1).isdigit() and len(before) < PLACES
+    before_valid = before.isascii() and before.replace(".", "", 1).isdigit() and len(before) < MAX_DIGITS
     return ListJournal(
         act=form.act,
         actor=form.actor,
@@ -73,10 +73,10 @@ def _build_request(form: Filter, before: str = "") -> ListJournal:
 
 
 def _render_page(
-    request: Asked, page: JournalPage, form: Filter, broken: list[str] | None = None
+    request: WebRequest, page: JournalPage, form: Filter, broken: list[str] | None = None
 ) -> Response[str]:
     filters = {name: text for name, text in msgspec.to_builtins(form).items() if text}
-    return screen(
+    return render_screen(
         request,
         "journal.html",
         told=page,
@@ -84,19 +84,19 @@ def _render_page(
         filters=filters,
         query=msgspec.to_builtins(_build_request(form)),
         broken=broken,
-        acts=ACTS,
+        acts=SUGGESTED_ACTIONS,
     )
 
 
 @get("/journal", include_in_schema=False, opt=JOURNAL)
-async def journal(request: Asked, ports: Ports) -> Response[str]:
+async def journal(request: WebRequest, ports: Ports) -> Response[str]:
     form = _parse_filter(request)
     page = await ports.run(_build_request(form, request.query_params.get("before", "")))
     return _render_page(request, page, form)
 
 
 @post("/journal/verify", include_in_schema=False, opt=JOURNAL, status_code=200)
-async def verify(request: Asked, ports: Ports) -> Response[str]:
+async def verify(request: WebRequest, ports: Ports) -> Response[str]:
     """Verify the journal, and display the result above the newest entries."""
     verified, page = await ports.run(VerifyJournal()), await ports.run(ListJournal())
     faults = verified.broken if page_language(request) == "en" else verified.broken_ru

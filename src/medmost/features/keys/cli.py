@@ -9,7 +9,7 @@ import typer
 from medmost.features.keys.schemas import MakePeopleKeys, RotateKey
 from medmost.terminal.execute import ask
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import tell
+from medmost.terminal.output import print_localized
 
 app = typer.Typer()
 
@@ -28,36 +28,40 @@ def rotate(
     json: Json = False,
 ) -> None:
     """Сменить ключ, не останавливая работу. Если прервать, повторный вызов продолжит."""
-    ask(config, RotateKey(to=to), json, show)
+    ask(config, RotateKey(to=to), json, print_rotation)
 
 
 @app.command("people")
 def people(config: Config = None, json: Json = False) -> None:
     """Создать файл ключей пациентов для базы PostgreSQL; остальные процессы должны стоять."""
-    ask(config, MakePeopleKeys(), json, show_people)
+    ask(config, MakePeopleKeys(), json, print_patient_key_file)
 
 
-def show_people(result: dict[str, Any]) -> None:
+def print_patient_key_file(result: dict[str, Any]) -> None:
     if result["file"]:
-        tell(f"Ключи пациентов: {result['file']}", f"Patient key file: {result['file']}")
+        print_localized(f"Ключи пациентов: {result['file']}", f"Patient key file: {result['file']}")
     else:
-        tell(
+        print_localized(
             "Файл не создан: в папку нельзя писать",
             "The file was not created because the directory is not writable",
         )
 
 
-def show(rotated: dict[str, Any]) -> None:
+def print_rotation(rotated: dict[str, Any]) -> None:
     if not rotated["done"]:
-        tell("Ключ тем временем сменил кто-то другой", "Another process rotated the key in the meantime")
+        print_localized(
+            "Ключ тем временем сменил кто-то другой", "Another process rotated the key in the meantime"
+        )
         return
     count = rotated["bodies"]
-    tell(f"Ключ сменён, перешифровано записей: {count}", f"Key rotated; records re-encrypted: {count}")
+    print_localized(
+        f"Ключ сменён, перешифровано записей: {count}", f"Key rotated; records re-encrypted: {count}"
+    )
     if rotated["set"]:
         line = f'state.key = "{rotated["set"]}"'
         ru = f"Впишите в medmost.toml {line} и перезапустите medmost; до этого подходит и прежний ключ"
         en = f"Set {line} in medmost.toml and restart medmost. Until then, the previous key also works"
-        tell(ru, en)
+        print_localized(ru, en)
     if rotated["former_key"]:
         previous_key = rotated["former_key"]
         ru = (
@@ -68,4 +72,4 @@ def show(rotated: dict[str, Any]) -> None:
             f"Previous key: {previous_key}. It decrypts the existing database backups: "
             "store it with them or destroy it"
         )
-        tell(ru, en)
+        print_localized(ru, en)

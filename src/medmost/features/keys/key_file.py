@@ -12,7 +12,7 @@ from pathlib import Path
 from medmost.domain.errors import Fatal
 from medmost.files.access import reason, write_new
 
-SIZE = 32
+KEY_BYTES = 32
 
 
 class KeyFile:
@@ -34,7 +34,7 @@ class KeyFile:
                 if prepared is not None:
                     return prepared
                 self.next.unlink()  # the write was interrupted, so nothing is encrypted with this key
-            secret = secrets.token_bytes(SIZE)
+            secret = secrets.token_bytes(KEY_BYTES)
             write_new(self.next, base64.b64encode(secret) + b"\n")
             _fsync_directory(self.next.parent)
         except OSError as error:
@@ -64,7 +64,7 @@ def _read_key(path: Path) -> bytes | None:
         secret = base64.b64decode(path.read_bytes().strip(), validate=True)
     except binascii.Error:
         return None
-    return secret if len(secret) == SIZE else None
+    return secret if len(secret) == KEY_BYTES else None
 
 
 def _fsync_directory(folder: Path) -> None:

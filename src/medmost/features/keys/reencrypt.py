@@ -11,7 +11,7 @@ from medmost.store.transaction import Transaction
 PAGE: Final = 250
 
 
-class SealedTable(NamedTuple):
+class EncryptedTable(NamedTuple):
     """A table that has encrypted columns.
 
     Attributes:
@@ -31,14 +31,14 @@ class SealedTable(NamedTuple):
 
 
 TABLES: Final = (
-    SealedTable(
+    EncryptedTable(
         "pair",
         "id",
         {"g_body": "pair.g", "e_body": "pair.e", "decisions": "pair.decisions"},
         ("id",),
         patient="patient_index",
     ),
-    SealedTable(
+    EncryptedTable(
         "conflict",
         "id",
         {"body": "conflict"},
@@ -46,9 +46,9 @@ TABLES: Final = (
         lambda _, values: f"{values[0]}.{values[1]}",
         patient="patient_index",
     ),
-    SealedTable("document", "id", {"body": "document"}, ("id",), patient="patient_index"),
-    SealedTable("comparison", "id", {"body": "comparison"}, ("id",), patient="patient_index"),
-    SealedTable(
+    EncryptedTable("document", "id", {"body": "document"}, ("id",), patient="patient_index"),
+    EncryptedTable("comparison", "id", {"body": "comparison"}, ("id",), patient="patient_index"),
+    EncryptedTable(
         "link",
         "id",
         {"body": "link"},
@@ -56,10 +56,10 @@ TABLES: Final = (
         lambda cipher, values: cipher.steady(values[0]).hex(),
         patient="policy_index",
     ),
-    SealedTable("bulk", "id", {"body": "bulk"}, ("act",)),
-    SealedTable("contact", "name", {"body": "contact"}, ("name",)),
-    SealedTable("account", "name", {"second_factor": "account", "snils": "account"}, ("name",)),
-    SealedTable("credential", "name", {"body": "credential"}, ("name",)),
+    EncryptedTable("bulk", "id", {"body": "bulk"}, ("act",)),
+    EncryptedTable("contact", "name", {"body": "contact"}, ("name",)),
+    EncryptedTable("account", "name", {"second_factor": "account", "snils": "account"}, ("name",)),
+    EncryptedTable("credential", "name", {"body": "credential"}, ("name",)),
 )
 
 
@@ -68,7 +68,9 @@ def count(tx: Transaction) -> int:
     return sum(int(tx.execute(f"SELECT COUNT(*) FROM {spec.table}").fetchone()[0]) for spec in TABLES)  # noqa: S608  # identifiers are constants
 
 
-def seal_anew(tx: Transaction, cipher: Cipher, spec: SealedTable, after: Any) -> tuple[Any, int, int]:
+def reencrypt_batch(
+    tx: Transaction, cipher: Cipher, spec: EncryptedTable, after: Any
+) -> tuple[Any, int, int]:
     """Re-encrypt the next batch of rows after the key `after` with the current data keys.
 
     Returns:
@@ -92,12 +94,12 @@ def seal_anew(tx: Transaction, cipher: Cipher, spec: SealedTable, after: Any) ->
 
 
 def _reencrypt_row(
-    cipher: Cipher, spec: SealedTable, row: Sequence[Any]
+    cipher: Cipher, spec: EncryptedTable, row: Sequence[Any]
 ) -> tuple[tuple[Any, ...], int] | None:
     """Return the UPDATE parameters and the number of re-encrypted values, or None if the row is current."""
     key, patient, *values = row
     bodies = values[len(spec.named_by) :]
-    outdated = [body is not None and not cipher.is_present(body, patient) for body in bodies]
+    outdated = [body is not None and not cipher.is_current(body, patient) for body in bodies]
     if not any(outdated):
         return None
     row_id = spec.row(cipher, values[: len(spec.named_by)])
@@ -110,6 +112,6 @@ def _reencrypt_row(
     return (*new_bodies, key), sum(outdated)
 
 
-def first(spec: SealedTable) -> Any:
+def initial_cursor(spec: EncryptedTable) -> Any:
     """Return a value that sorts before every key in the table."""
     return -1 if spec.key == "id" else ""

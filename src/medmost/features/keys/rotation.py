@@ -16,24 +16,24 @@ from typing import Final, NamedTuple
 import msgspec
 
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.data_keys import next_keys
-from medmost.crypto.master_key import OutsideKey
+from medmost.crypto.data_keys import rotated_keys
+from medmost.crypto.master_key import MasterKey
 from medmost.features.keys import reencrypt
 from medmost.store import erasure, key_ring, settings
 from medmost.store.controls import bulk_proposals
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import pairs
-from medmost.store.transaction import Transaction, alone
+from medmost.store.transaction import Transaction, lock_exclusive
 
-REST = 19.0
+PAUSE_FACTOR = 19.0
 """The pause after a batch, as a multiple of its duration. This limits the rotation to 5% of database time."""
 
 INDEXES = ("patient", "account", "snils", "person", "canary", "document", "policy check")
 INDEXES_OF_KIND = ("key", "hour")
 
 
-class By(NamedTuple):
+class RotationAuthor(NamedTuple):
     """The actor, journal writer and time of a rotation, for its journal entries."""
 
     actor: str
@@ -41,19 +41,19 @@ class By(NamedTuple):
     at: float
 
 
-def begin(
-    tx: Transaction, cipher: Cipher, kinds: Iterable[str], outside: Sequence[OutsideKey], by: By
+def start_rotation(
+    tx: Transaction, cipher: Cipher, kinds: Iterable[str], outside: Sequence[MasterKey], by: RotationAuthor
 ) -> None:
     """Create new data keys, encrypt them with each master key in `outside`, and convert the blind indexes."""
-    alone(tx)
+    lock_exclusive(tx)
     purposes = [*INDEXES, *(f"{name} {kind}" for kind in sorted(set(kinds)) for name in INDEXES_OF_KIND)]
-    keys = next_keys(cipher.keys, purposes, pairs.next_id(tx) - 1, by.at)
+    keys = rotated_keys(cipher.keys, purposes, pairs.next_id(tx) - 1, by.at)
     new_cipher = cipher.with_keys(keys)
-    chain_starts = journal.beginnings(tx, cipher)
-    move_indexes(tx, lambda index: cipher.moved(index, new_cipher))
+    chain_starts = journal.chain_starts(tx, cipher)
+    convert_indexes(tx, lambda index: cipher.moved(index, new_cipher))
     for writer, (seq, digest) in chain_starts.items():
         if seq:
-            journal.begin_at(tx, new_cipher, writer, seq, digest)
+            journal.set_chain_start(tx, new_cipher, writer, seq, digest)
     key_ring.write(tx, keys, outside, by.at)
     _write_journal_entry(tx, "key.rotate", by)
 
@@ -70,38 +70,40 @@ async def seal_all_anew(
     total = await database.read(reencrypt.count)
     done = reencrypted = 0
     for table in reencrypt.TABLES:
-        last = reencrypt.first(table)
+        last = reencrypt.initial_cursor(table)
         while last is not None:
             started = time.monotonic()
             last, rows, changed = await database.write(
-                partial(reencrypt.seal_anew, cipher=cipher, spec=table, after=last)
+                partial(reencrypt.reencrypt_batch, cipher=cipher, spec=table, after=last)
             )
             done, reencrypted = done + rows, reencrypted + changed
             on_progress(done, max(done, total))
             if changed and rests():
-                await asyncio.sleep(REST * (time.monotonic() - started))
+                await asyncio.sleep(PAUSE_FACTOR * (time.monotonic() - started))
     return reencrypted
 
 
-def end(tx: Transaction, cipher: Cipher, kid: bytes, outside: Sequence[OutsideKey], by: By) -> bool:
+def end(
+    tx: Transaction, cipher: Cipher, kid: bytes, outside: Sequence[MasterKey], by: RotationAuthor
+) -> bool:
     """Discard the previous encryption keys, which no longer protect any data.
 
     `kid` identifies the keys that all values were re-encrypted with. Return False if the keys have changed
     again since then. In that case, the process that changed them must finish the rotation.
     """
-    alone(tx)
+    lock_exclusive(tx)
     if cipher.kid != kid:
         return False
     key_ring.write(tx, msgspec.structs.replace(cipher.keys, leaving={}), outside, by.at)
     if cipher.people is not None:
-        bulk_proposals.put_words_under_patients(tx, cipher)
+        bulk_proposals.migrate_free_text(tx, cipher)
     if cipher.people is not None and erasure.since(tx) is None:
-        settings.set_setting(tx, erasure.SINCE, str(by.at))
+        settings.set_setting(tx, erasure.PATIENT_KEYS_SINCE, str(by.at))
     _write_journal_entry(tx, "key.rotated", by)
     return True
 
 
-def _write_journal_entry(tx: Transaction, act: str, by: By) -> None:
+def _write_journal_entry(tx: Transaction, act: str, by: RotationAuthor) -> None:
     journal.append(tx, by.writer, by.at, {"act": act, "actor": by.actor}, [])
 
 
@@ -124,10 +126,10 @@ BY_INDEX: Final = (
 CANARY: Final = "canary."
 """The prefix of settings that store a blind index in hexadecimal. See `sync.guards.environment_guard`."""
 
-Move = Callable[[bytes], bytes]
+IndexConverter = Callable[[bytes], bytes]
 
 
-def move_indexes(tx: Transaction, convert: Move) -> None:
+def convert_indexes(tx: Transaction, convert: IndexConverter) -> None:
     """Replace every blind index with the result of `convert`. The caller must exclude other writers."""
     for table, columns in BY_ID:
         _convert_in_place(tx, table, columns, convert)
@@ -138,7 +140,7 @@ def move_indexes(tx: Transaction, convert: Move) -> None:
         tx.execute("UPDATE setting SET value = ? WHERE name = ?", (convert(bytes.fromhex(value)).hex(), name))
 
 
-def _convert_in_place(tx: Transaction, table: str, columns: Sequence[str], convert: Move) -> None:
+def _convert_in_place(tx: Transaction, table: str, columns: Sequence[str], convert: IndexConverter) -> None:
     select_sql = f"SELECT id, {', '.join(columns)} FROM {table} WHERE id > ? ORDER BY id LIMIT {PAGE}"  # noqa: S608  # identifiers are constants
     # Increment the version to invalidate cached copies of the pair.
     assignments = [f"{column} = ?" for column in columns] + (
@@ -154,7 +156,7 @@ def _convert_in_place(tx: Transaction, table: str, columns: Sequence[str], conve
 
 
 def _convert_through_copy(
-    tx: Transaction, table: str, index: str, other_columns: Sequence[str], convert: Move
+    tx: Transaction, table: str, index: str, other_columns: Sequence[str], convert: IndexConverter
 ) -> None:
     """Convert the indexes through a temporary copy, because changing a row's key changes its sort order."""
     names = ", ".join((index, *other_columns))

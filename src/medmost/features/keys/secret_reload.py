@@ -17,7 +17,7 @@ import structlog
 
 from medmost.app import App
 from medmost.config import Config
-from medmost.config.secret_reload import known_secrets, renewed
+from medmost.config.secret_reload import known_secrets, with_reloaded_secrets
 from medmost.domain.record import Side
 from medmost.features.checks.schemas import CheckFinding
 from medmost.features.notifications.state import Event
@@ -26,23 +26,23 @@ from medmost.store.transaction import Transaction
 
 log = structlog.get_logger()
 LOOKS_SECONDS: Final = 15.0
-TELLS_SECONDS: Final = 3600.0
-PROGRAMS_SECONDS: Final = 300.0
+NOTIFY_INTERVAL_SECONDS: Final = 3600.0
+COMMAND_INTERVAL_SECONDS: Final = 300.0
 """The minimum interval between runs of a command that provides a secret. Each run may create a new secret."""
 DAY: Final = 86_400.0
-NOTICE_DAYS: Final = 30
+WARNING_DAYS: Final = 30
 """The number of days before its maximum age at which a secret is reported."""
 NAME: Final = "secrets"
 
 
-class Since(msgspec.Struct):
+class SecretAge(msgspec.Struct):
     """The time at which a secret was first observed. `digest` is used to detect changes."""
 
     digest: str
     at: float
 
 
-class SecretRenewal:
+class SecretReloader:
     """A background task that reloads the secrets of one process."""
 
     def __init__(self, app: App) -> None:
@@ -55,8 +55,8 @@ class SecretRenewal:
         leader, notified_at = self._app.engine.leaders.leader_for("secrets"), -math.inf
         while not stop.is_set():
             changed, now = await self.look(), time.monotonic()
-            if tells and (changed or now - notified_at >= TELLS_SECONDS) and await leader.leads():
-                await tell_of_old_secrets(self._app)
+            if tells and (changed or now - notified_at >= NOTIFY_INTERVAL_SECONDS) and await leader.leads():
+                await notify_of_old_secrets(self._app)
                 notified_at = now
             try:
                 await asyncio.wait_for(stop.wait(), LOOKS_SECONDS)
@@ -66,10 +66,10 @@ class SecretRenewal:
     async def look(self) -> bool:
         """Reload the secrets and apply any changes. Return whether a secret changed."""
         old_config, now = self._app.config, time.monotonic()
-        if run_commands := now - self._commands_run_at >= PROGRAMS_SECONDS:
+        if run_commands := now - self._commands_run_at >= COMMAND_INTERVAL_SECONDS:
             self._commands_run_at = now
         new_config, failed_settings = await asyncio.to_thread(
-            renewed, old_config, os.environ, programs=run_commands
+            with_reloaded_secrets, old_config, os.environ, programs=run_commands
         )
         for setting in set(failed_settings) - set(self._failed_settings):
             log.warning("cannot reload a secret, keeping the previous value", setting=setting)
@@ -84,7 +84,7 @@ class SecretRenewal:
         return bool(changed)
 
 
-async def tell_of_old_secrets(app: App) -> None:
+async def notify_of_old_secrets(app: App) -> None:
     """Open or resolve the expiring-secret incident for each system and for all other secrets."""
     await app.database.write(partial(_record_secret_ages, app=app))
     old = await old_secrets(app)
@@ -101,7 +101,7 @@ async def old_secrets(app: App) -> dict[str, int]:
         return {}
     records = await app.database.read(partial(_load_secret_ages, app=app))
     ages = {setting: int((now - record.at) / DAY) for setting, record in records.items()}
-    return {setting: days for setting, days in ages.items() if days >= max_days - NOTICE_DAYS}
+    return {setting: days for setting, days in ages.items() if days >= max_days - WARNING_DAYS}
 
 
 async def check_secrets(app: App) -> list[CheckFinding]:
@@ -128,16 +128,16 @@ def _system_of(setting: str) -> str:
     return part if part in tuple(Side) else ""
 
 
-def _load_secret_ages(tx: Transaction, app: App) -> dict[str, Since]:
+def _load_secret_ages(tx: Transaction, app: App) -> dict[str, SecretAge]:
     stored = settings.credential(tx, app.context.cipher, NAME)
-    return msgspec.json.decode(stored, type=dict[str, Since]) if stored else {}
+    return msgspec.json.decode(stored, type=dict[str, SecretAge]) if stored else {}
 
 
 def _record_secret_ages(tx: Transaction, app: App) -> None:
     """Store the time at which each secret was first observed. The time is reset if a secret changes."""
     stored = _load_secret_ages(tx, app)
     current = {
-        setting: Since(hashlib.sha256(f"{setting} {value}".encode()).hexdigest(), 0.0)
+        setting: SecretAge(hashlib.sha256(f"{setting} {value}".encode()).hexdigest(), 0.0)
         for setting, value in known_secrets(app.config).items()
     }
     for setting, secret in current.items():

@@ -7,12 +7,12 @@ import os
 from pathlib import Path
 
 from medmost.app import App
-from medmost.config.secrets import outside_key
-from medmost.crypto.master_key import LocalKey, OutsideKey, ServiceKey
+from medmost.config.secrets import resolve_master_key
+from medmost.crypto.master_key import LocalKey, MasterKey, ServiceKey
 from medmost.domain.errors import Fatal
 from medmost.features.keys import rotation
 from medmost.features.keys.key_file import KeyFile
-from medmost.features.keys.rotation import By
+from medmost.features.keys.rotation import RotationAuthor
 from medmost.features.keys.schemas import MakePeopleKeys, RotatedKey, RotateKey
 from medmost.operations.progress import Progress
 from medmost.store import erasure, key_ring
@@ -22,13 +22,13 @@ from medmost.store.transaction import Transaction
 
 async def rotate_key(app: App, request: RotateKey, progress: Progress) -> RotatedKey:
     """Rotate the master key and all data keys. Raise `Fatal` (MM-KEY-BUSY) if a rotation is running."""
-    if app.changing_keys.locked():
+    if app.key_rotation_lock.locked():
         ru, en = (
             "Ключ уже меняется: дождитесь конца",
             "a key rotation is already running: wait for it to finish",
         )
         raise Fatal("MM-KEY-BUSY", ru, en)
-    async with app.changing_keys:
+    async with app.key_rotation_lock:
         return await _rotate(app, request.to, request.actor, progress)
 
 
@@ -36,7 +36,7 @@ async def make_people_keys(app: App, _: MakePeopleKeys) -> dict[str, str | None]
     """Create the patient key file if the database does not have one yet."""
     path = app.config.folder / app.config.state.people
     cipher = app.context.cipher
-    await app.database.write(lambda tx: erasure.recognise_people(tx, cipher, path, make=True, fresh=False))
+    await app.database.write(lambda tx: erasure.verify_patient_keys(tx, cipher, path, make=True, fresh=False))
     return {"file": str(path) if cipher.people is not None else None}
 
 
@@ -44,7 +44,7 @@ async def _rotate(app: App, to: str | None, actor: str, progress: Progress) -> R
     cipher, database = app.context.cipher, app.database
     current = cipher.outside
     file = None if to or isinstance(current, ServiceKey) else _key_file(app)
-    key_names = await database.read(key_ring.openers)
+    key_names = await database.read(key_ring.master_key_names)
     # True if a previous rotation was interrupted after the master key was replaced.
     replaced = bool(cipher.keys.leaving) and key_names[-1:] == [current.name]
     backup_path = None
@@ -78,7 +78,7 @@ async def _rotate(app: App, to: str | None, actor: str, progress: Progress) -> R
     )
 
 
-async def _next_key(app: App, to: str | None, file: KeyFile | None) -> OutsideKey:
+async def _next_key(app: App, to: str | None, file: KeyFile | None) -> MasterKey:
     """Return the new master key. By default, a service key is reused, because the service rotates it.
 
     Raises:
@@ -86,7 +86,7 @@ async def _next_key(app: App, to: str | None, file: KeyFile | None) -> OutsideKe
     """
     current = app.context.cipher.outside
     if to:
-        new = outside_key(app.config.folder, os.environ, to)
+        new = resolve_master_key(app.config.folder, os.environ, to)
     elif file is not None:
         new = LocalKey(file.prepare())
     else:
@@ -100,16 +100,18 @@ async def _next_key(app: App, to: str | None, file: KeyFile | None) -> OutsideKe
     return new
 
 
-def _install_keys(tx: Transaction, app: App, master_keys: list[OutsideKey], by: By) -> None:
+def _install_keys(tx: Transaction, app: App, master_keys: list[MasterKey], by: RotationAuthor) -> None:
     """Create new data keys. If a rotation is already in progress, only replace the master key."""
     if not app.context.cipher.keys.leaving:
-        rotation.begin(tx, app.context.cipher, {*app.context.mappings, *stages.stages(tx)}, master_keys, by)
-    elif key_ring.openers(tx) != [key.name for key in master_keys]:
+        rotation.start_rotation(
+            tx, app.context.cipher, {*app.context.mappings, *stages.stages(tx)}, master_keys, by
+        )
+    elif key_ring.master_key_names(tx) != [key.name for key in master_keys]:
         key_ring.write(tx, app.context.cipher.keys, master_keys, by.at)
 
 
-def _journal_author(app: App, actor: str) -> By:
-    return By(actor, app.context.writer, app.context.clock.now())
+def _journal_author(app: App, actor: str) -> RotationAuthor:
+    return RotationAuthor(actor, app.context.writer, app.context.clock.now())
 
 
 def _key_file(app: App) -> KeyFile:

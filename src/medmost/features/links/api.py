@@ -12,9 +12,9 @@ from litestar.response import Stream
 
 from medmost.features.links.schemas import STATES, ImportLinks, Link, Linked, ListLinks
 from medmost.operations.base import Short
-from medmost.web.params import A_PAGE, Ports
+from medmost.web.params import LIST_PAGE_SIZE, Ports
 from medmost.web.ports import ConsolePorts
-from medmost.web.responses import answers, described
+from medmost.web.responses import response_specs, route_options
 
 _PART: Final = 500
 
@@ -39,7 +39,7 @@ class PaperLinks(msgspec.Struct, forbid_unknown_fields=True):
 
 
 # Links
-@get("/api/v1/links", **described(ListLinks, "links") | {"responses": answers(list[Link])})
+@get("/api/v1/links", **route_options(ListLinks, "links") | {"responses": response_specs(list[Link])})
 async def links(
     ports: Ports,
     after: Annotated[
@@ -64,7 +64,13 @@ async def links(
 ) -> Response[Any]:
     """All of them, or a page where `after` or `limit` is given."""
     query = ListLinks(
-        after or 0, limit or A_PAGE, state=state_, clinic=clinic, patient=patient, since=since, before=before
+        after or 0,
+        limit or LIST_PAGE_SIZE,
+        state=state_,
+        clinic=clinic,
+        patient=patient,
+        since=since,
+        before=before,
     )
     if after is None and limit is None:
         query.limit = _PART
@@ -83,6 +89,6 @@ async def _all_links(ports: ConsolePorts, query: ListLinks, part: list[Link]) ->
     yield b"]" if opening == b"," else b"[]"
 
 
-@post("/api/v1/links", status_code=200, **described(ImportLinks, "links"))
+@post("/api/v1/links", status_code=200, **route_options(ImportLinks, "links"))
 async def link(ports: Ports, data: JSONBody[PaperLinks]) -> Linked:
     return await ports.run(ImportLinks(msgspec.to_builtins(data.rows)))

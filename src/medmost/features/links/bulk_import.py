@@ -13,7 +13,7 @@ from medmost.app import App
 from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import BOTH
 from medmost.domain.values import parse
-from medmost.features.common.service import note
+from medmost.features.common.service import append_journal_entry
 from medmost.features.links.create import TAKEN, LinkRequest, is_superseded, open_link, refused
 from medmost.features.links.row_validation import ConsentRow, known_policies, read_row, today, verify_row
 from medmost.features.links.schemas import ImportLinks, Linked, RefusedRow
@@ -267,7 +267,7 @@ def _add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: Impor
             outcome.refused[row.place] = error
     if outcome.linked:
         entry = {"act": "link.add", "links": outcome.linked, "actor": request.actor}
-        note(tx, app, entry)
+        append_journal_entry(tx, app, entry)
     return outcome
 
 

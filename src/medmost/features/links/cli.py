@@ -22,10 +22,10 @@ from medmost.features.links.schemas import (
     ListLinks,
     RevokeLink,
 )
-from medmost.terminal.execute import act, ask, ended_by, finish, perform
-from medmost.terminal.formatting import table, words
+from medmost.terminal.execute import act, ask, exit_for_error, finish, perform
+from medmost.terminal.formatting import table, translations
 from medmost.terminal.options import Config, Json, Since, Until, days
-from medmost.terminal.output import err, out, say, tell
+from medmost.terminal.output import err, localized, out, print_localized
 
 app = typer.Typer()
 
@@ -75,7 +75,7 @@ def import_(
     report: dict[str, Any] = {"skipped_sheets": consents.skipped} if consents.skipped else {}
     for sheet in consents.skipped:
         ru, en = f"Лист «{sheet['sheet']}» пропущен", f'Sheet "{sheet["sheet"]}" was skipped'
-        err.print(say(f"{ru}: {sheet['ru']}", f"{en}: {sheet['en']}"), markup=False)
+        err.print(localized(f"{ru}: {sheet['ru']}", f"{en}: {sheet['en']}"), markup=False)
     if dry_run:
         report["wordings"] = count_wordings(
             (row["consent"] for row in consents.rows), datetime.now(UTC).date()
@@ -209,29 +209,32 @@ def _consent_of(file: Path) -> dict[str, Any]:
     try:
         paper = file.read_bytes()
     except OSError as error:
-        raise ended_by(unreadable(file, error)) from error
+        raise exit_for_error(unreadable(file, error)) from error
     if not paper.strip(b"\0\t\r\n "):
         ru, en = (
             f"{file}: файл согласия пуст, отсканируйте бумагу ещё раз",
             f"{file} is empty: scan the consent again",
         )
-        raise ended_by(Fatal("MM-CLI-FILE", ru, en))
+        raise exit_for_error(Fatal("MM-CLI-FILE", ru, en))
     return {"file": file.name, "sha256": hashlib.sha256(paper).hexdigest()}
 
 
 def print_links(rows: list[dict[str, Any]]) -> None:
     """Print a table of links, with the reason for each rejection or suspension."""
     if not rows:
-        tell("Подключённых полисов нет", "No policies are connected")
+        print_localized("Подключённых полисов нет", "No policies are connected")
         return
-    text = words()
+    text = translations()
     listed = table(
-        say("номер", "id"), say("учётная запись", "account"), say("полис", "policy"), text["state"]
+        localized("номер", "id"),
+        localized("учётная запись", "account"),
+        localized("полис", "policy"),
+        text["state"],
     )
     for link in rows:
         cause = link.get("refusal") or link.get("suspension")
         state = text.get(f"link_{link['state']}", link["state"])
-        reason = f": {say(cause['ru'], cause['en'])} ({cause['code']})" if cause else ""
+        reason = f": {localized(cause['ru'], cause['en'])} ({cause['code']})" if cause else ""
         listed.add_row(str(link["id"]), str(link["oid"]), link["policy_number"], state + reason)
     out.print(listed)
 
@@ -239,9 +242,9 @@ def print_links(rows: list[dict[str, Any]]) -> None:
 def print_links_plain(rows: list[dict[str, Any]]) -> None:
     for row in rows:
         cause = row.get("refusal") or row.get("suspension")
-        reason = f"  {cause['code']}: {say(cause['ru'], cause['en'])}" if cause else ""
+        reason = f"  {cause['code']}: {localized(cause['ru'], cause['en'])}" if cause else ""
         out.print(f"{row['id']}  {row['state']}  {row['oid']}  {row['policy_number']}{reason}", markup=False)
-    tell(f"Всего {len(rows)}", f"{len(rows)} in all")
+    print_localized(f"Всего {len(rows)}", f"{len(rows)} in all")
 
 
 def _line(refused: dict[str, Any]) -> int:
@@ -254,7 +257,8 @@ def ignored_columns(names: list[str]) -> None:
     if names:
         columns = ", ".join(f"«{name}»" for name in names)
         err.print(
-            say(f"Столбцы не читаются: {columns}", f"Columns that are not read: {columns}"), markup=False
+            localized(f"Столбцы не читаются: {columns}", f"Columns that are not read: {columns}"),
+            markup=False,
         )
 
 
@@ -264,7 +268,7 @@ def short_rows(lines: list[int]) -> None:
         numbers = ", ".join(map(str, lines[:20])) + (" …" if len(lines) > 20 else "")
         ru = f"Строки короче заголовка, недостающее считается пустым: {numbers}"
         err.print(
-            say(ru, f"Lines shorter than the header, what is missing counts as empty: {numbers}"),
+            localized(ru, f"Lines shorter than the header, what is missing counts as empty: {numbers}"),
             markup=False,
         )
 
@@ -281,7 +285,7 @@ def _not_checked(rows: list[dict[str, Any]], *, dry_run: bool) -> None:
             " Они ждут: когда система ответит, будут подключены или отклонены, это покажет medmost link list"
         )
         en += " They wait: when it answers they are linked or refused, see medmost link list"
-    err.print(say(ru, en), markup=False)
+    err.print(localized(ru, en), markup=False)
 
 
 def _spans(numbers: list[int]) -> str:
@@ -299,9 +303,13 @@ def _spans(numbers: list[int]) -> str:
 def linked(result: dict[str, Any]) -> None:
     """Print the counts of linked, already linked and rejected rows, or the forecast of a dry run."""
     if wordings := result.get("wordings"):
-        listed = table(say("текст согласия", "consent text"), say("строк", "rows"), say("принят", "accepted"))
+        listed = table(
+            localized("текст согласия", "consent text"),
+            localized("строк", "rows"),
+            localized("принят", "accepted"),
+        )
         for wording in wordings:
-            accepted = say("да", "yes") if wording["accepted"] else say("нет", "no")
+            accepted = localized("да", "yes") if wording["accepted"] else localized("нет", "no")
             listed.add_row(Text(wording["text"]), str(wording["count"]), accepted)
         out.print(listed)
     present, refused = result["present"], len(result["refused"])
@@ -316,22 +324,22 @@ def linked(result: dict[str, Any]) -> None:
     if unchecked := len(result.get("unchecked", ())):
         ru += f"; не проверено {unchecked}"
         en += f"; {unchecked} not checked"
-    tell(ru, en)
+    print_localized(ru, en)
 
 
 def not_linked(result: dict[str, Any]) -> None:
     """Print each rejected row to stderr, and a notice if reading the backlog is postponed."""
     for row in result["refused"]:
-        location = say(f"строка {_line(row)}, полис", f"line {_line(row)}, policy")
+        location = localized(f"строка {_line(row)}, полис", f"line {_line(row)}, policy")
         if "sheet" in row:
-            location = say(f"лист «{row['sheet']}», {location}", f'sheet "{row["sheet"]}", {location}')
-        rest = f": {location} {row['policy_number']}: {say(row['ru'], row['en'])}"
+            location = localized(f"лист «{row['sheet']}», {location}", f'sheet "{row["sheet"]}", {location}')
+        rest = f": {location} {row['policy_number']}: {localized(row['ru'], row['en'])}"
         err.print(Text.assemble((row["code"], "red"), rest))
     if unchecked := result.get("unchecked"):
         _not_checked(unchecked, dry_run="would_link" in result)
     if result["rounded"]:
         err.print(
-            say(
+            localized(
                 "Похоже, таблица округлила все номера полисов: "
                 "сделайте столбец текстовым и впишите их заново",
                 "A spreadsheet seems to have rounded all policy numbers: "
@@ -340,7 +348,7 @@ def not_linked(result: dict[str, Any]) -> None:
         )
     if result["later"]:
         err.print(
-            say(
+            localized(
                 f"{result['later']}: накопленное будет прочитано, когда система ответит",
                 f"{result['later']}: the backlog will be read when the system answers",
             )

@@ -14,7 +14,7 @@ from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
-from medmost.systems.gosuslugi.policy_holders import Holder
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
 POLICY = "policy"
 
@@ -35,7 +35,7 @@ async def policy_at(context: Context, database: Database, system: System, number
     return mapping.read(system.side, docs[0]).fields if len(docs) == 1 else None
 
 
-def person_of_holder(holder: Holder, number: str) -> Person:
+def person_of_holder(holder: EsiaPolicyHolder, number: str) -> Person:
     return Person(
         policy_number=number,
         birth_date=holder.birth_date,

@@ -18,7 +18,7 @@ from medmost.domain.values import parse
 from medmost.features.links.consent_wording import is_outside_its_period
 from medmost.features.links.create import LinkRequest, check_wish, refused
 from medmost.features.links.matching import POLICY, policy_at
-from medmost.i18n.system_titles import titled
+from medmost.i18n.system_titles import apply_system_titles
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
 
@@ -116,7 +116,10 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
     except Unusable:
         raise
     except Refused as error:
-        ru, en = titled("ЕМИАС не принимает этот номер полиса"), titled("not a policy number for EMIAS")
+        ru, en = (
+            apply_system_titles("ЕМИАС не принимает этот номер полиса"),
+            apply_system_titles("not a policy number for EMIAS"),
+        )
         return refused("MM-LINK-POLICY", f"{ru}: {error.ru}", f"{en}: {error.en}", "policy_number")
     except MedmostError as error:
         ru, en = (
@@ -126,8 +129,8 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
         return Refused(error.code, ru, en, means="wait")
     if policy is None:
         ru, en = (
-            titled("ЕМИАС не знает полиса с таким номером"),
-            titled("EMIAS knows no policy with this number"),
+            apply_system_titles("ЕМИАС не знает полиса с таким номером"),
+            apply_system_titles("EMIAS knows no policy with this number"),
         )
         if parse.is_rounded(row.wish.policy_number):
             ru += ": возможно, таблица округлила его последние цифры"
@@ -135,13 +138,13 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
         return refused("MM-LINK-PERSON", ru, en, "policy_number")
     if row.birth_date is None and policy.get("policy_number") != row.wish.policy_number:
         # Either the policy has a new number, or the system ignored the search parameters.
-        ru = titled("под этим номером ЕМИАС показывает полис с другим: впишите и дату рождения")
-        en = titled("EMIAS shows a policy with another number for it: enter the birth date, too")
+        ru = apply_system_titles("под этим номером ЕМИАС показывает полис с другим: впишите и дату рождения")
+        en = apply_system_titles("EMIAS shows a policy with another number for it: enter the birth date, too")
         return refused("MM-LINK-PERSON", ru, en, "birth_date")
     if row.birth_date is not None and policy.get("birth_date") != row.birth_date:
         ru, en = (
-            titled("полис и дата рождения не подтверждены ЕМИАС"),
-            titled("EMIAS does not confirm the person"),
+            apply_system_titles("полис и дата рождения не подтверждены ЕМИАС"),
+            apply_system_titles("EMIAS does not confirm the person"),
         )
         return refused("MM-LINK-PERSON", ru, en, "birth_date")
     request = msgspec.structs.replace(

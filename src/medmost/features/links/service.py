@@ -20,7 +20,7 @@ from medmost.features.links.schemas import (
     Revoked,
     RevokeLink,
 )
-from medmost.features.pairs.search import people_with_snils
+from medmost.features.pairs.search import patients_with_snils
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.recovery import withdraw_durably
@@ -103,7 +103,7 @@ async def find_links(app: App, request: FindLinks) -> list[Link]:
         )
 
     def look(tx: Transaction) -> list[Link]:
-        people = people_with_snils(tx, app, snils) if snils else set()
+        people = patients_with_snils(tx, app, snils) if snils else set()
         people |= {links.patient_index(cipher, policy)} if policy else set()
         numbers = {number for person in people for number in patients.group(tx, person)}
         found = [*links.all_for_patients(tx, cipher, numbers), *links.all_for_account(tx, cipher, text)]

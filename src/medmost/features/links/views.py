@@ -11,17 +11,17 @@ from medmost.auth.roles import Right
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.links.schemas import STATES, ConfirmLink, FindLinks, ImportLinks, ListLinks, RevokeLink
 from medmost.features.pairs.schemas import ListClinics
-from medmost.web.filters import choice_of, chosen_days, chosen_number, list_address
-from medmost.web.guards import Asked
-from medmost.web.params import A_PAGE, Id, Ports
+from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters
+from medmost.web.guards import WebRequest
+from medmost.web.params import LIST_PAGE_SIZE, Id, Ports
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 LINKS: Final = {"right": Right.LINKS}
 
 
 async def _page(
-    request: Asked, ports: ConsolePorts, trouble: MedmostError | None = None, **form: Any
+    request: WebRequest, ports: ConsolePorts, trouble: MedmostError | None = None, **form: Any
 ) -> Response[str]:
     """Render the list and the form.
 
@@ -30,11 +30,11 @@ async def _page(
     filters = _filters(request)
     query = ListLinks(
         filters.get("after"),
-        A_PAGE + 1,
+        LIST_PAGE_SIZE + 1,
         state=filters.get("state"),
         clinic=filters.get("clinic"),
-        patient=chosen_number(filters, "patient"),
-        **chosen_days(filters),
+        patient=integer_filter(filters, "patient"),
+        **date_range_filter(filters),
     )
     rows = await ports.run(query)
     exported = {
@@ -44,11 +44,11 @@ async def _page(
         "since": query.since,
         "before": query.before,
     }
-    return screen(
+    return render_screen(
         request,
         "links.html",
-        rows=rows[:A_PAGE],
-        more=rows[A_PAGE - 1].id if len(rows) > A_PAGE else None,
+        rows=rows[:LIST_PAGE_SIZE],
+        more=rows[LIST_PAGE_SIZE - 1].id if len(rows) > LIST_PAGE_SIZE else None,
         asked=filters,
         exported=exported,
         states=STATES,
@@ -60,22 +60,22 @@ async def _page(
     )
 
 
-def _filters(request: Asked) -> dict[str, Any]:
+def _filters(request: WebRequest) -> dict[str, Any]:
     """Return the list filters. `patient` is a link ID, so the URL contains no personal data."""
-    filters = choice_of(request, "clinic", "patient", "since", "until")
+    filters = parse_filters(request, "clinic", "patient", "since", "until")
     if filters.get("state") not in STATES:
         filters.pop("state", None)
     return filters
 
 
 @get("/links", include_in_schema=False, opt=LINKS)
-async def links(request: Asked, ports: Ports) -> Response[str]:
+async def links(request: WebRequest, ports: Ports) -> Response[str]:
     """Show a page of links, oldest first, with masked policy numbers."""
     return await _page(request, ports)
 
 
 @post("/links", include_in_schema=False, opt=LINKS, status_code=200)
-async def add(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def add(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Link one policy based on a paper consent. The birth date is verified with EMIAS."""
     form = await request.form()
     entered = {
@@ -92,7 +92,7 @@ async def add(request: Asked, ports: Ports) -> Response[str] | Redirect:
 
 
 @post("/links/search", include_in_schema=False, opt=LINKS, status_code=200)
-async def search(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def search(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Filter the list by patient. The search text is sent in the body so that it never appears in a URL."""
     search_text = str((await request.form()).get("text", ""))
     try:
@@ -104,7 +104,7 @@ async def search(request: Asked, ports: Ports) -> Response[str] | Redirect:
 
 
 @post("/links/{id_:int}/confirm", include_in_schema=False, opt=LINKS, status_code=200)
-async def confirm(request: Asked, ports: Ports, id_: Id) -> Response[str] | Redirect:
+async def confirm(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Resume a suspended link, or explain why it cannot be resumed."""
     try:
         await ports.run(ConfirmLink(id_))

@@ -13,7 +13,7 @@ from msgspec import structs
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.common.service import deliver, known_kinds, note
+from medmost.features.common.service import append_journal_entry, deliver, resolve_kinds
 from medmost.features.mappings.drift import end_drift
 from medmost.features.mappings.schemas import AmendMapping, Applied, ApplyMappings, EndDrift, RejectMapping
 from medmost.mapping.amendments import Amendment, amended
@@ -30,7 +30,7 @@ async def amend_mapping(app: App, request: AmendMapping) -> Applied:
     Raises:
         Fatal: MM-CLI-KIND if the kind is unknown, or MM-MAP-AMEND if the change is invalid.
     """
-    (kind,) = known_kinds(app, request.kind)
+    (kind,) = resolve_kinds(app, request.kind)
     what: Literal["code", "place", "format"] = "format" if request.format else "place"
     amendment = Amendment(
         what="code" if request.means else what, kind=kind, field=request.field, side=Side(request.side),
@@ -48,7 +48,9 @@ async def amend_mapping(app: App, request: AmendMapping) -> Applied:
             "field": amendment.field,
             "system": amendment.side.value,
         }
-        note(tx, app, entry | {"actor": amendment.by, "code": amendment.value if amendment.means else ""})
+        append_journal_entry(
+            tx, app, entry | {"actor": amendment.by, "code": amendment.value if amendment.means else ""}
+        )
 
     await app.database.write(write)
     return Applied([])
@@ -70,8 +72,8 @@ async def _end_findings(app: App, one: Amendment) -> None:
     """Resume synchronizing a field that was held only because of a code that is now known."""
 
     def settle(tx: Transaction) -> list[int]:
-        drift.forget_code(tx, one.side.value, one.kind, one.field, one.value)
-        drift.forget_code(tx, one.side.other.value, one.kind, one.field, one.means)
+        drift.delete_unknown_code(tx, one.side.value, one.kind, one.field, one.value)
+        drift.delete_unknown_code(tx, one.side.other.value, one.kind, one.field, one.means)
         unknown = {(code.system, code.kind, code.field) for code in drift.unknown_codes(tx)}
         return [
             finding.id
@@ -130,7 +132,7 @@ async def accept_changes(app: App, kinds: list[str], request: ApplyMappings) -> 
 
 async def reject_mapping(app: App, request: RejectMapping) -> Applied:
     """Discard a kind's pending amendments. Raise Fatal (MM-MAP-NONE) if there are none."""
-    (kind,) = known_kinds(app, request.kind)
+    (kind,) = resolve_kinds(app, request.kind)
 
     def write(tx: Transaction) -> None:
         changes = amendments(tx)
@@ -139,7 +141,7 @@ async def reject_mapping(app: App, request: RejectMapping) -> Applied:
             raise Fatal("MM-MAP-NONE", "Здесь нечего отклонять: изменение сделано в файле",
                         "there is nothing to reject: the change was made in a file")  # fmt: skip
         store_amendments(tx, remaining)
-        note(tx, app, {"act": "mapping.reject", "kind": kind, "actor": request.actor})
+        append_journal_entry(tx, app, {"act": "mapping.reject", "kind": kind, "actor": request.actor})
 
     await app.database.write(write)
     return Applied([kind])

@@ -11,11 +11,11 @@ import typer
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Side
 from medmost.features.mappings.schemas import ApplyMappings, DiffMappings, EndDrift, ShowCrosswalk, ShowDrift
-from medmost.files.access import hand_over, make_folder
+from medmost.files.access import inherit_owner, make_directory
 from medmost.terminal.config import config_folder
 from medmost.terminal.execute import act, ask, finish, perform
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import as_json, complain, lang, out, tell
+from medmost.terminal.output import as_json, lang, out, print_error, print_localized
 
 if TYPE_CHECKING:
     from medmost.mapping.compiler import KindMapping
@@ -33,7 +33,7 @@ def _mappings(config: Path | None) -> dict[str, KindMapping]:
         use_titles(systems)
         return load_mappings(kind_folders(folder, systems))
     except MedmostError as error:
-        complain(error)
+        print_error(error)
         raise typer.Exit(2) from error
 
 
@@ -41,7 +41,7 @@ def _one(config: Path | None, kind: str) -> KindMapping:
     mappings = _mappings(config)
     if kind not in mappings:
         allowed = ", ".join(mappings)
-        complain(
+        print_error(
             Fatal(
                 "MM-CLI-KIND",
                 f"Нет такого типа данных: {kind}; есть {allowed}",
@@ -55,7 +55,7 @@ def _one(config: Path | None, kind: str) -> KindMapping:
 @app.command("check")
 def check(config: Config = None) -> None:
     """Прочитать и проверить таблицы, с накладкой из папки настроек: все ошибки сразу."""
-    from medmost.config.system_files import check_together, kind_folders, systems_in, use_titles
+    from medmost.config.system_files import kind_folders, systems_in, use_titles, validate_definitions
     from medmost.mapping import mapping_hash
     from medmost.mapping.crosswalk import load_crosswalks
     from medmost.mapping.load import try_mappings
@@ -66,12 +66,12 @@ def check(config: Config = None) -> None:
         use_titles(systems)
         mappings, errors = try_mappings(kind_folders(folder, systems))
         if not errors:
-            check_together(systems, mappings)
+            validate_definitions(systems, mappings)
     except MedmostError as refusal:
-        complain(refusal)
+        print_error(refusal)
         raise typer.Exit(2) from refusal
     for error in errors:
-        complain(error)
+        print_error(error)
     if errors:
         raise typer.Exit(2)
     for mapping in mappings.values():
@@ -79,16 +79,20 @@ def check(config: Config = None) -> None:
         _warn_if_undeclared(mapping)
     for table in load_crosswalks(kind_folders(folder, systems).own).values():
         if sheets := ", ".join(table.skipped_sheets):
-            tell(f"{table.file}: пропущены листы: {sheets}", f"{table.file}: skipped sheets: {sheets}")
+            print_localized(
+                f"{table.file}: пропущены листы: {sheets}", f"{table.file}: skipped sheets: {sheets}"
+            )
     version = mapping_hash(mappings)[:12]
-    tell(f"Типов данных {len(mappings)}, версия {version}", f"{len(mappings)} kinds, version {version}")
+    print_localized(
+        f"Типов данных {len(mappings)}, версия {version}", f"{len(mappings)} kinds, version {version}"
+    )
 
 
 def _warn_if_undeclared(mapping: KindMapping) -> None:
     from medmost.mapping.clinical_parts import is_declared
 
     if not is_declared(mapping.rule):
-        tell(
+        print_localized(
             f"Предупреждение: в типе данных {mapping.rule.kind} не указано clinical_parts, поэтому "
             "незнакомые элементы записей пропускаются без проверки",
             f"Warning: {mapping.rule.kind} does not declare clinical_parts, so unknown members of its "
@@ -104,7 +108,7 @@ def _tell_unfilled(mapping: KindMapping) -> None:
     for side in BOTH:
         if fields := unfilled(mapping, side):
             ru, en = (", ".join(field.title.in_lang(lang) for field in fields) for lang in ("ru", "en"))
-            tell(
+            print_localized(
                 f"{mapping.rule.kind}: {title_ru(side)} не примет новых записей: обязательные поля заполнить "
                 f"нечем ({ru}). Задайте им значения (constants) или укажите creates: [{side.other}]",
                 f"{mapping.rule.kind}: {title_en(side)} will refuse new records: nothing fills fields that "
@@ -145,7 +149,7 @@ def _record(file: Path) -> tuple[Any, str]:
         text = file.read_text(encoding="utf-8-sig")
         return orjson.loads(text), text
     except orjson.JSONDecodeError as error:
-        complain(
+        print_error(
             Fatal(
                 "MM-CLI-FILE",
                 f"{file.name}, строка {error.lineno}: это не запись в JSON",
@@ -154,7 +158,7 @@ def _record(file: Path) -> tuple[Any, str]:
         )
         raise typer.Exit(2) from error
     except UnicodeDecodeError as error:
-        complain(Fatal("MM-CLI-FILE", f"{file.name}: файл не в UTF-8", f"{file.name} is not UTF-8"))
+        print_error(Fatal("MM-CLI-FILE", f"{file.name}: файл не в UTF-8", f"{file.name} is not UTF-8"))
         raise typer.Exit(2) from error
 
 
@@ -165,7 +169,7 @@ def docs(folder: Path, config: Config = None) -> None:
     from medmost.features.mappings.tables import markdown
 
     mappings = _mappings(config)
-    make_folder(folder)
+    make_directory(folder)
     for language in ("ru", "en"):
         (folder / f"mapping.{language}.md").write_text(markdown(mappings, language), encoding="utf-8")
         (folder / f"mapping.{language}.html").write_text(html(mappings, language), encoding="utf-8")
@@ -218,11 +222,11 @@ def crosswalk(name: str, config: Config = None, json: Json = False) -> None:
     try:
         tables = load_crosswalks(config_folder(config) / "kinds")
     except MedmostError as error:
-        complain(error)
+        print_error(error)
         raise typer.Exit(2) from error
     if name not in tables:
         available = ", ".join(tables)
-        complain(Fatal("MM-CLI-CROSSWALK", f"Нет такой таблицы: {name}; есть {available}",
+        print_error(Fatal("MM-CLI-CROSSWALK", f"Нет такой таблицы: {name}; есть {available}",
                        f"no crosswalk {name}; there are {available}"))  # fmt: skip
         raise typer.Exit(2)
     code, result = perform(config, ShowCrosswalk(name=name))
@@ -265,14 +269,14 @@ def _write_patches(folder: Path, patches: dict[str, str]) -> list[str]:
 
     If a kind already has a file, add the suffix `.proposed` so that the user's overlay is not overwritten.
     """
-    make_folder(folder)
+    make_directory(folder)
     written = []
     for kind, text in patches.items():
         target = folder / f"{kind}.yaml"
         if target.exists():
             target = folder / f"{kind}.yaml.proposed"
         target.write_text(text, encoding="utf-8")
-        hand_over(target)
+        inherit_owner(target)
         written.append(str(target))
     return written
 

@@ -8,27 +8,30 @@ import orjson
 from rich.text import Text
 
 from medmost.features.mappings.diff_text import OUTCOMES
-from medmost.terminal.formatting import in_words, named
-from medmost.terminal.output import lang, out, say, tell
+from medmost.terminal.formatting import display_name, terminal_name
+from medmost.terminal.output import lang, localized, out, print_localized
 
 
 def outcome(told: str) -> str:
     """Return a readable description of an outcome such as ``carry emias phone``."""
     verb, _, rest = told.partition(" ")
-    return f"{say(*OUTCOMES.get(verb, (verb, verb)))}: {rest}"
+    return f"{localized(*OUTCOMES.get(verb, (verb, verb)))}: {rest}"
 
 
 def show_difference(found: list[dict[str, Any]]) -> None:
     if not found:
-        tell("Таблицы значат одно и то же", "The mappings mean the same")
+        print_localized("Таблицы значат одно и то же", "The mappings mean the same")
     for difference in found:
-        was, now = difference["was"][:12] or say("нет", "none"), difference["now"][:12] or say("нет", "none")
-        out.print(Text.assemble((in_words(difference["kind"]), "bold"), f" {was} → {now}"))
+        was, now = (
+            difference["was"][:12] or localized("нет", "none"),
+            difference["now"][:12] or localized("нет", "none"),
+        )
+        out.print(Text.assemble((terminal_name(difference["kind"]), "bold"), f" {was} → {now}"))
         for line in (
             difference["words"][lang()]["rules"] if out.is_terminal else map(_rule, difference["rules"])
         ):
             out.print(f"  {line}")
-        pairs = say(
+        pairs = localized(
             f"записей {difference['pairs']}, изменится {difference['changed']}",
             f"{difference['pairs']} pairs, {difference['changed']} change",
         )
@@ -38,7 +41,7 @@ def show_difference(found: list[dict[str, Any]]) -> None:
             out.print(f"  {number:>8}  {words[change] if out.is_terminal else outcome(change)}")
         for example in difference["examples"]:
             outcomes = "; ".join(outcome(each) for each in example["outcomes"])
-            out.print(f"  {say('пример', 'example')} {example['pair']} {example['key']}: {outcomes}")
+            out.print(f"  {localized('пример', 'example')} {example['pair']} {example['key']}: {outcomes}")
 
 
 def _rule(rule: dict[str, Any]) -> str:
@@ -72,24 +75,26 @@ RISKS = {
 def _place(one: dict[str, Any], shown: str = "") -> str:
     """Format a field's location with the system's name for it. Piped output also has the canonical name."""
     if out.is_terminal:
-        return " · ".join((named(one["system"]), named(one["kind"]), shown or one["field"]))
+        return " · ".join((display_name(one["system"]), display_name(one["kind"]), shown or one["field"]))
     return f"{one['system']} {one['kind']} {one['field']}" + (f" ({shown})" if shown else "")
 
 
 def show_drift(answer: dict[str, Any]) -> None:
     if not answer["findings"] and not answer["codes"]:
-        tell("Формат записей не изменился", "Records have their shape")
+        print_localized("Формат записей не изменился", "Records have their shape")
     for item in answer["findings"]:
         risk_ru, risk_en, color = RISKS[item["risk"]]
         to = f" → {item['moved_to']}" if item["moved_to"] else ""
         place = _place(item, f"{item['at']}{to}")
-        risk = (say(risk_ru, risk_en), color)
-        out.print(Text.assemble(f"{item['id']}  ", risk, f"  {say(*DRIFTED[item['what']])}: {place}"))
+        risk = (localized(risk_ru, risk_en), color)
+        out.print(Text.assemble(f"{item['id']}  ", risk, f"  {localized(*DRIFTED[item['what']])}: {place}"))
     for item in answer["codes"]:
-        message = say(f"незнакомый код, встречен {item['count']}", f"an unknown code, met {item['count']}")
+        message = localized(
+            f"незнакомый код, встречен {item['count']}", f"an unknown code, met {item['count']}"
+        )
         out.print(f"{_place(item)}: {item['code']} ({message})")
     for kind, text in answer["patches"].items():
-        tell(f"Предложение для «{in_words(kind)}»:", f"Proposed for {in_words(kind)}:")
+        print_localized(f"Предложение для «{terminal_name(kind)}»:", f"Proposed for {terminal_name(kind)}:")
         out.print(text)
     for file in answer.get("written", ()):
         out.print(file)
@@ -100,10 +105,10 @@ def show_crosswalk(answer: dict[str, Any]) -> None:
     for row in answer["rows"]:
         values = " · ".join("|".join(map(str, row[side])) for side in ("gosuslugi", "emias"))
         out.print(f"  {row['code']}: {values}  {row['title']}")
-    fields = ", ".join(answer["fields"]) or say("ни одно поле", "no field")
-    tell(f"Работает в полях: {fields}", f"Used by: {fields}")
+    fields = ", ".join(answer["fields"]) or localized("ни одно поле", "no field")
+    print_localized(f"Работает в полях: {fields}", f"Used by: {fields}")
     for unknown in answer["unknown"]:
-        message = say(
+        message = localized(
             f"нет в таблице, встречен {unknown['count']}", f"not in the table, met {unknown['count']}"
         )
         out.print(f"{_place(unknown)}: {unknown['code']} ({message})")

@@ -11,22 +11,22 @@ from rich.text import Text
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import RecordTrial, TrialStep, reason
-from medmost.terminal.output import lang, out, say, tell
+from medmost.terminal.output import lang, localized, out, print_localized
 
 LONGEST_SHOWN = 300  # characters of a value in the table; the record below it is not truncated
 
 
 def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
-    source, target = (say(*SYSTEM_NAMES[side]) for side in (trial.side, trial.side.other))
+    source, target = (localized(*SYSTEM_NAMES[side]) for side in (trial.side, trial.side.other))
     table = Table(
         box=None, title=f"{mapping.rule.title.in_lang(lang())}: {source} → {target}", title_justify="left"
     )
     for column in (
-        say("поле", "field"),
+        localized("поле", "field"),
         source,
-        say("общее", "canonical"),
+        localized("общее", "canonical"),
         target,
-        say("обратно", "back"),
+        localized("обратно", "back"),
         "",
     ):
         table.add_column(column, overflow="fold")
@@ -36,7 +36,7 @@ def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
     out.print(table)
     problems = [(step, problem) for step in trial.steps for problem in step.problems]
     for step, problem in problems:
-        line = say(f"строка {step.line}, ", f"line {step.line}, ") if step.line else ""
+        line = localized(f"строка {step.line}, ", f"line {step.line}, ") if step.line else ""
         out.print(
             Text(
                 f"✗ {line}{problem.field} ({step.at or '*'}): {reason(problem, lang(), step.format_ru)}",
@@ -44,18 +44,18 @@ def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
             )
         )
     if trial.carried:
-        out.print(say("Без изменений остаются: ", "Left untouched: ") + ", ".join(trial.carried))
+        out.print(localized("Без изменений остаются: ", "Left untouched: ") + ", ".join(trial.carried))
     if problems:
-        tell(f"Не подходит полей: {len(problems)}", f"{len(problems)} fields do not fit")
+        print_localized(f"Не подходит полей: {len(problems)}", f"{len(problems)} fields do not fit")
     out.print(f"{target}:")
     out.out(orjson.dumps(trial.other, option=orjson.OPT_INDENT_2).decode(), highlight=False)  # never wrapped
 
 
 def _cells(step: TrialStep) -> list[str | Text]:
     mark, style = ("✓", "green") if step.came_back and not step.problems else ("✗", "red")
-    note = say(step.note_ru, step.note_en)
+    note = localized(step.note_ru, step.note_en)
     cells = [
-        say(step.title_ru, step.title_en),
+        localized(step.title_ru, step.title_en),
         _value(step.wire),
         _value(step.canonical),
         _value(step.other_wire),
@@ -73,4 +73,4 @@ def _value(value: Any) -> str:
     text = value if isinstance(value, str) else orjson.dumps(value).decode()
     if len(text) <= LONGEST_SHOWN:
         return text
-    return text[:LONGEST_SHOWN] + say(f"… (всего знаков: {len(text)})", f"… ({len(text)} signs in all)")
+    return text[:LONGEST_SHOWN] + localized(f"… (всего знаков: {len(text)})", f"… ({len(text)} signs in all)")

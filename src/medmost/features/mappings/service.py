@@ -12,7 +12,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import merge
 from medmost.domain.record import Side
-from medmost.features.common.service import known_kinds
+from medmost.features.common.service import resolve_kinds
 from medmost.features.mappings.amendments import accept_changes, proposed_mappings
 from medmost.features.mappings.diff import count_effects, rule_differences
 from medmost.features.mappings.diff_text import changes_in_words, outcome_in_words
@@ -102,8 +102,8 @@ def _kinds_of(folder: Path) -> Path:
 
 def _waiting(tx: Transaction, app: App) -> list[KindDifference]:
     """Return the versions that await approval, with the writes that they have already planned."""
-    approved, differences = mapping_versions.known(tx, "approved"), []
-    for kind, version in mapping_versions.known(tx, "waiting").items():
+    approved, differences = mapping_versions.in_state(tx, "approved"), []
+    for kind, version in mapping_versions.in_state(tx, "waiting").items():
         was = approved[kind]
         rules = changes(msgspec.json.decode(was.rule), msgspec.json.decode(version.rule))
         differences.append(
@@ -137,7 +137,7 @@ async def apply_mappings(app: App, request: ApplyMappings) -> Applied:
     Raises:
         Fatal: MM-MAP-SAME if the approving user proposed one of the changes in the console.
     """
-    kinds = known_kinds(app, request.kind)
+    kinds = resolve_kinds(app, request.kind)
 
     accepted = await accept_changes(app, kinds, request)
     agreed = await app.database.write(lambda tx: approve(tx, app.context, kinds, request.actor))
@@ -161,7 +161,7 @@ async def try_mapping(app: App, request: TryMapping) -> Tried:
     Raises:
         Fatal: MM-CLI-SIDE if the side is invalid.
     """
-    mapping = app.context.mappings[known_kinds(app, request.kind)[0]]
+    mapping = app.context.mappings[resolve_kinds(app, request.kind)[0]]
     if request.side not in tuple(Side) or not isinstance(mapping, KindMapping):
         raise Fatal("MM-CLI-SIDE", "Сторона — gosuslugi или emias", "a side is gosuslugi or emias")
     return trial_answer(try_record(mapping, Side(request.side), request.document, request.text))

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from medmost.domain.kinds import Style
 from medmost.domain.record import Side
 from medmost.features.mappings.schemas import KindTable
-from medmost.i18n.system_titles import TitledTexts, titled
+from medmost.i18n.system_titles import TitledTexts, apply_system_titles
 from medmost.mapping.compiler import KindMapping, lens_of, owner_of
 from medmost.mapping.language import FieldRule, KindRule, RowField
 
@@ -95,7 +95,7 @@ def tables(mappings: Mapping[str, KindMapping], lang: str) -> list[KindTable]:
 
 def words_of(lang: str) -> dict[str, str]:
     """Return the page title and legend in the given language."""
-    return {name: titled(_WORDS[lang][name]) for name in ("title", "legend")}
+    return {name: apply_system_titles(_WORDS[lang][name]) for name in ("title", "legend")}
 
 
 def markdown(mappings: Mapping[str, KindMapping], lang: str) -> str:

@@ -25,15 +25,15 @@ from medmost.features.mappings.schemas import (
 )
 from medmost.i18n.formatting import as_text
 from medmost.operations.results import Tried
-from medmost.web.guards import Asked, page_language
+from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, paginate
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 MOST_CODES: Final = 10
 
 
 @get("/drift", include_in_schema=False, opt=STATE)
-async def drift(request: Asked, ports: Ports) -> Response[str]:
+async def drift(request: WebRequest, ports: Ports) -> Response[str]:
     """Display the drift findings and the most frequent unknown codes of each field."""
     drifted = await ports.run(ShowDrift())
     place = request.query_params.get("after", "")
@@ -41,7 +41,7 @@ async def drift(request: Asked, ports: Ports) -> Response[str]:
     codes: dict[tuple[str, str, str], list[str]] = {}
     for unknown in sorted(drifted.codes, key=lambda unknown: -unknown.count):
         codes.setdefault((unknown.system, unknown.kind, unknown.field), []).append(unknown.code)
-    return screen(
+    return render_screen(
         request, "drift.html",
         findings=findings, more=more, patches=drifted.patches, codes=codes, most_codes=MOST_CODES,
     )  # fmt: skip
@@ -54,22 +54,22 @@ async def drift_end(ports: Ports, id_: Id) -> Redirect:
 
 
 @get("/mappings", include_in_schema=False, opt=STATE)
-async def mappings(request: Asked, ports: Ports) -> Response[str]:
-    return screen(
+async def mappings(request: WebRequest, ports: Ports) -> Response[str]:
+    return render_screen(
         request, "mappings.html", tables=await ports.run(ShowTables(page_language(request))),
         waiting=await ports.run(DiffMappings()), crosswalks=await ports.run(ListCrosswalks()),
     )  # fmt: skip
 
 
 @post("/mappings/apply", include_in_schema=False, opt=SETTINGS, status_code=303)
-async def mapping_apply(request: Asked, ports: Ports) -> Redirect:
+async def mapping_apply(request: WebRequest, ports: Ports) -> Redirect:
     kind = str((await request.form()).get("kind", "")) or None
     await ports.run(ApplyMappings(kind=kind))
     return Redirect("/mappings?said=mapping", status_code=303)
 
 
 @post("/mappings/{kind:str}/amend", include_in_schema=False, opt=SETTINGS, status_code=303)
-async def mapping_amend(request: Asked, ports: Ports, kind: FromPath[str]) -> Redirect:
+async def mapping_amend(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Redirect:
     """Propose a code's meaning or a field's new name or format, for a second user to approve.
 
     The form field `means` is selected from a list. `other` is free text for a value that is not listed.
@@ -97,12 +97,12 @@ async def mapping_reject(ports: Ports, kind: FromPath[str]) -> Redirect:
 
 
 @get("/mappings/{kind:str}/try", include_in_schema=False, opt=STATE)
-async def mapping_try_page(request: Asked, kind: FromPath[str]) -> Response[str]:
-    return screen(request, "try.html", kind=kind, text="", side="emias", trial=None, as_text=as_text)
+async def mapping_try_page(request: WebRequest, kind: FromPath[str]) -> Response[str]:
+    return render_screen(request, "try.html", kind=kind, text="", side="emias", trial=None, as_text=as_text)
 
 
 @post("/mappings/{kind:str}/try", include_in_schema=False, opt=STATE, status_code=200)
-async def mapping_try(request: Asked, ports: Ports, kind: FromPath[str]) -> Response[str]:
+async def mapping_try(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Response[str]:
     """Map a submitted record to the other system and back without storing it."""
     form = await request.form()
     text, side = str(form.get("text", "")), str(form.get("side", "emias"))
@@ -112,7 +112,7 @@ async def mapping_try(request: Asked, ports: Ports, kind: FromPath[str]) -> Resp
         trial = await ports.run(TryMapping(kind, side, _document(text), text))
     except MedmostError as error:
         trouble = error
-    return screen(
+    return render_screen(
         request, "try.html", kind=kind, text=text, side=side, trial=trial, trouble=trouble, as_text=as_text
     )
 

@@ -9,7 +9,7 @@ _RECIPIENTS: Final = re.compile(r"[?&](?:to|cc|bcc)=[^&]*", re.IGNORECASE)
 _SEMICOLONS: Final = re.compile(r";|%3B", re.IGNORECASE)
 
 
-def plugin_of(url: str) -> Any:
+def load_plugin(url: str) -> Any:
     """Return the Apprise plugin for a URL, or None if the URL is invalid. Makes no network requests."""
     import apprise
 

@@ -9,9 +9,9 @@ from rich.text import Text
 
 from medmost.features.notifications.schemas import AcknowledgeTroubles, ListTroubles, SendTestNotices
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, named, table, words
+from medmost.terminal.formatting import at, display_name, table, translations
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import out, say, tell
+from medmost.terminal.output import localized, out, print_localized
 
 app = typer.Typer()
 
@@ -19,7 +19,7 @@ app = typer.Typer()
 @app.command("test")
 def send_test(config: Config = None, json: Json = False) -> None:
     """Отправить проверочное уведомление всем. 0 — принято всюду, 1 — не всюду или некому."""
-    ask(config, SendTestNotices(), json, show_trial)
+    ask(config, SendTestNotices(), json, print_test_results)
 
 
 @app.command("list")
@@ -27,7 +27,7 @@ def list_(config: Config = None, json: Json = False) -> None:
     """О чём отправлены уведомления и что не кончилось.
     0 — ничего или всё подтверждено, 1 — ждёт подтверждения.
     """
-    ask(config, ListTroubles(), json, show_open, at_terminal=print_incidents)
+    ask(config, ListTroubles(), json, print_incidents_plain, at_terminal=print_incidents)
 
 
 @app.command("ack")
@@ -36,28 +36,32 @@ def ack(config: Config = None, json: Json = False) -> None:
     act(config, AcknowledgeTroubles(), json)
 
 
-def show_trial(rows: list[dict[str, Any]]) -> None:
+def print_test_results(rows: list[dict[str, Any]]) -> None:
     """Print whether each address accepted the test notification."""
     if not rows:
-        tell(
+        print_localized(
             "Некому: впишите contacts.people в medmost.toml",
             "No recipients: set contacts.people in medmost.toml",
         )
     for row in rows:
-        outcome = (say("принято", "taken"), "") if row["taken"] else (say("не принято", "not taken"), "red")
+        outcome = (
+            (localized("принято", "taken"), "")
+            if row["taken"]
+            else (localized("не принято", "not taken"), "red")
+        )
         out.print(Text.assemble(f"{row['name']}  {row['channel']}  ", outcome))
 
 
-def show_open(rows: list[dict[str, Any]]) -> None:
+def print_incidents_plain(rows: list[dict[str, Any]]) -> None:
     """Print the open incidents as plain lines."""
     if not rows:
-        tell("Происшествий нет", "Nothing is open")
+        print_localized("Происшествий нет", "Nothing is open")
     for row in rows:
         details = " ".join(filter(None, (row["notice"], row["system"], row["kind"], row["code"])))
         status = (
-            (say("подтверждено", "acknowledged"), "")
+            (localized("подтверждено", "acknowledged"), "")
             if row["acknowledged"]
-            else (say("ждёт", "waits"), "red")
+            else (localized("ждёт", "waits"), "red")
         )
         out.print(Text.assemble(f"{row['since']}  {row['event']}  {details}  ", status))
 
@@ -65,13 +69,15 @@ def show_open(rows: list[dict[str, Any]]) -> None:
 def print_incidents(rows: list[dict[str, Any]]) -> None:
     """Print the open incidents as a table."""
     if not rows:
-        tell("Открытых уведомлений нет", "Nothing is open")
+        print_localized("Открытых уведомлений нет", "Nothing is open")
         return
-    labels = words()
-    incident_table = table(say("с", "since"), say("событие", "event"), say("где", "where"), labels["state"])
+    labels = translations()
+    incident_table = table(
+        localized("с", "since"), localized("событие", "event"), localized("где", "where"), labels["state"]
+    )
     for row in rows:
         event = labels.get(f"event_{row['event']}", row["event"])
-        location = " · ".join(named(name) for name in (row["system"], row["kind"]) if name)
-        state = say("в работе", "acknowledged") if row["acknowledged"] else say("ждёт", "waits")
+        location = " · ".join(display_name(name) for name in (row["system"], row["kind"]) if name)
+        state = localized("в работе", "acknowledged") if row["acknowledged"] else localized("ждёт", "waits")
         incident_table.add_row(at(row["since"]), f"{event} {row['code']}".strip(), location, state)
     out.print(incident_table)

@@ -15,7 +15,7 @@ import msgspec
 from medmost.config.settings import Person
 from medmost.domain.values.contacts import CONTACT_METHODS, ContactMethod
 
-Ways = Mapping[ContactMethod, str]
+UrlTemplates = Mapping[ContactMethod, str]
 """The URL template of each configured contact method."""
 _SAMPLE_RECIPIENTS: Final[Mapping[ContactMethod, str]] = {
     "mail": "a@example.ru",
@@ -24,12 +24,12 @@ _SAMPLE_RECIPIENTS: Final[Mapping[ContactMethod, str]] = {
 }
 
 
-def sample_addresses(url_templates: Ways) -> list[str]:
+def sample_urls(url_templates: UrlTemplates) -> list[str]:
     """Return a sample URL for each configured method, from which the method's host can be determined."""
     return [_build_url(url_templates, method, _SAMPLE_RECIPIENTS[method]) for method in url_templates]
 
 
-def with_addresses(person: Person, url_templates: Ways) -> Person:
+def with_method_urls(person: Person, url_templates: UrlTemplates) -> Person:
     """Return the contact with URLs for its email, chat and phone appended to `urls`.
 
     If a method is no longer configured, it gets a placeholder URL that cannot be sent to, so the indexes of
@@ -41,8 +41,8 @@ def with_addresses(person: Person, url_templates: Ways) -> Person:
     return msgspec.structs.replace(person, urls=(*person.urls, *method_urls)) if method_urls else person
 
 
-def names_of_addresses(person: Person) -> list[str]:
-    """Return a label for each URL of a `with_addresses` result: the contact method or the URL scheme."""
+def address_labels(person: Person) -> list[str]:
+    """Return a label for each URL of a `with_method_urls` result: the contact method or the URL scheme."""
     methods = _methods_of(person)
     explicit_urls = person.urls[: len(person.urls) - len(methods)]
     return [*(url.partition("://")[0] for url in explicit_urls), *methods]
@@ -52,7 +52,7 @@ def _methods_of(person: Person) -> list[ContactMethod]:
     return [method for method in CONTACT_METHODS if getattr(person, method)]
 
 
-def _build_url(url_templates: Ways, method: ContactMethod, recipient: str) -> str:
+def _build_url(url_templates: UrlTemplates, method: ContactMethod, recipient: str) -> str:
     return (
         url_templates[method].replace("{to}", quote(recipient.lstrip("+"), safe=""))
         if method in url_templates

@@ -20,13 +20,13 @@ from urllib.parse import urljoin, urlsplit
 import msgspec
 import structlog
 
-from medmost.features.notifications.apprise_urls import plugin_of
+from medmost.features.notifications.apprise_urls import load_plugin
 
 log = structlog.get_logger("medmost.notify")
-Place = tuple[str, int]
+HostPort = tuple[str, int]
 """A host and a port."""
-PORTS: Final = {"http": 80, "https": 443}
-STAYS_HERE: Final = ("syslog.syslog", "subprocess.Popen")
+DEFAULT_PORTS: Final = {"http": 80, "https": 443}
+LOCAL_DELIVERY_EVENTS: Final = ("syslog.syslog", "subprocess.Popen")
 """Audit events raised by plugins that deliver locally instead of opening a connection."""
 
 
@@ -47,7 +47,7 @@ class _ConnectionAttempt(BaseException):
     `place` is None if the plugin delivers locally.
     """
 
-    def __init__(self, endpoint: Place | None) -> None:
+    def __init__(self, endpoint: HostPort | None) -> None:
         super().__init__()
         self.place = endpoint
 
@@ -65,12 +65,12 @@ class Destinations(msgspec.Struct, frozen=True, kw_only=True):
     configured: tuple[str, ...] = ()
     stand: bool = False
 
-    def names(self, endpoint: Place) -> bool:
+    def names(self, endpoint: HostPort) -> bool:
         """Return whether the configuration lists this host, either with this port or without a port."""
         host, port = endpoint
         allowed_hosts = {name.lower() for name in self.hosts or ()}
         return not allowed_hosts.isdisjoint((host, f"{host}:{port}")) or endpoint in map(
-            first_place, self.configured
+            target_host, self.configured
         )
 
     def allows(self, address: str, *, unchecked: bool = False) -> bool:
@@ -98,7 +98,7 @@ class Destinations(msgspec.Struct, frozen=True, kw_only=True):
         This only performs a DNS lookup. A host that does not resolve is accepted, because it is validated
         again on every send.
         """
-        if (endpoint := first_place(url)) is not None:
+        if (endpoint := target_host(url)) is not None:
             _ConnectionGuard(self).resolve_and_check(endpoint)
 
     @contextmanager
@@ -115,7 +115,7 @@ class Destinations(msgspec.Struct, frozen=True, kw_only=True):
             _current_guard.reset(token)
 
 
-ANYWHERE: Final = Destinations()
+PUBLIC_HOSTS: Final = Destinations()
 """The default policy: URLs from the console may point to the internet, but not to a private network."""
 
 
@@ -126,9 +126,9 @@ class _ConnectionGuard:
         self.destinations, self.entered, self.unchecked = destinations, entered, unchecked
         self.host = ""  # the most recently requested host
         self.trusted = not entered  # if true, the host may resolve to any IP address
-        self.proxy: Place | None = None
+        self.proxy: HostPort | None = None
 
-    def check_host(self, endpoint: Place) -> None:
+    def check_host(self, endpoint: HostPort) -> None:
         """Validate the host that the plugin is about to connect to."""
         self.host = endpoint[0]
         self.trusted = not self.entered or endpoint == self.proxy or self.destinations.names(endpoint)
@@ -140,7 +140,7 @@ class _ConnectionGuard:
         if not self.trusted and not self.destinations.allows(address, unchecked=self.unchecked):
             self.reject(self.host or address)
 
-    def resolve_and_check(self, endpoint: Place) -> None:
+    def resolve_and_check(self, endpoint: HostPort) -> None:
         """Resolve a host and validate its addresses, if a proxy or other code will connect to it."""
         self.check_host(endpoint)
         if self.trusted:
@@ -166,7 +166,7 @@ class _ConnectionGuard:
 class _DryRunGuard(_ConnectionGuard):
     """A guard that stops a plugin before its first connection."""
 
-    def check_host(self, endpoint: Place) -> None:
+    def check_host(self, endpoint: HostPort) -> None:
         raise _ConnectionAttempt(endpoint)
 
 
@@ -174,16 +174,16 @@ _current_guard: ContextVar[_ConnectionGuard | None] = ContextVar("watch", defaul
 
 
 @lru_cache(maxsize=256)
-def first_place(url: str) -> Place | None:
+def target_host(url: str) -> HostPort | None:
     """Return the host and port that an Apprise URL points to.
 
     The plugin is called and then stopped before it connects. Return None if the URL is invalid, or if the
     plugin opens no connection or delivers locally.
     """
-    if (plugin := plugin_of(url)) is None:
+    if (plugin := load_plugin(url)) is None:
         return None
     _install_hooks()
-    token = _current_guard.set(_DryRunGuard(ANYWHERE))
+    token = _current_guard.set(_DryRunGuard(PUBLIC_HOSTS))
     try:
         plugin.notify(title="medmost", body="medmost")
     except _ConnectionAttempt as attempt:
@@ -193,9 +193,9 @@ def first_place(url: str) -> Place | None:
     return None
 
 
-def _host_and_port(url: str) -> Place:
+def _host_and_port(url: str) -> HostPort:
     parts = urlsplit(url)
-    return (parts.hostname or "").rstrip("."), parts.port or PORTS.get(parts.scheme, 0)
+    return (parts.hostname or "").rstrip("."), parts.port or DEFAULT_PORTS.get(parts.scheme, 0)
 
 
 def _audit_hook(event: str, args: tuple[Any, ...]) -> None:
@@ -212,7 +212,7 @@ def _audit_hook(event: str, args: tuple[Any, ...]) -> None:
             args[0].close()
             guard.check_host(args[1][:2])
         guard.check_address(args[1][0])
-    elif event in STAYS_HERE and isinstance(guard, _DryRunGuard):
+    elif event in LOCAL_DELIVERY_EVENTS and isinstance(guard, _DryRunGuard):
         raise _ConnectionAttempt(None)
 
 

@@ -10,28 +10,28 @@ import msgspec
 
 from medmost.config import Config
 from medmost.features.notifications import silences
-from medmost.features.notifications.contact_urls import sample_addresses
+from medmost.features.notifications.contact_urls import sample_urls
 from medmost.features.notifications.destinations import Destinations
 from medmost.features.notifications.notifier import Notifier
-from medmost.features.notifications.state import Event, NoticeBook, decode, encode
-from medmost.queue.embedded import Doorbell
+from medmost.features.notifications.state import Event, NotifierState, decode, encode
+from medmost.queue.embedded import Wakeup
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.history import events as event_log
 from medmost.sync.pairs.context import Context
 
-NOTICED_AS = {"dead": "refused", "ambiguous": "refused"}
+EVENT_ALIASES = {"dead": "refused", "ambiguous": "refused"}
 """Events that share the digest of rejections, because each one is a single record that needs review."""
 
 
-def notifier_of(config: Config, database: Database, context: Context) -> Notifier:
+def create_notifier(config: Config, database: Database, context: Context) -> Notifier:
     """Create the notifier. Its state is stored encrypted, so a restart does not repeat notifications."""
 
-    async def load() -> NoticeBook | None:
+    async def load() -> NotifierState | None:
         stored = await database.read(lambda tx: settings.credential(tx, context.cipher, "notices"))
         return decode(stored) if stored else None
 
-    async def save(state: NoticeBook) -> None:
+    async def save(state: NotifierState) -> None:
         await database.write(lambda tx: settings.set_credential(tx, context.cipher, "notices", encode(state)))
 
     return Notifier(
@@ -51,28 +51,26 @@ def notifier_of(config: Config, database: Database, context: Context) -> Notifie
             hosts=config.notices.hosts,
             configured=(
                 *(url for person in config.contacts.people for url in person.urls),
-                *sample_addresses(config.notices.ways),
+                *sample_urls(config.notices.ways),
             ),
             stand=config.environment.name == "stand",
         ),
     )
 
 
-async def forward_events(
-    notifier: Notifier, database: Database, wakeup: Doorbell, stop: asyncio.Event
-) -> None:
+async def forward_events(notifier: Notifier, database: Database, wakeup: Wakeup, stop: asyncio.Event) -> None:
     """Pass stored events to the notifier and send due notifications until `stop` is set."""
     while not stop.is_set():
         events = await database.read(lambda tx: event_log.events_after(tx, 0))
         for _, at, event, system, kind, code in events:
             fields = {
-                "kind": NOTICED_AS.get(event, event),
+                "kind": EVENT_ALIASES.get(event, event),
                 "at": datetime.fromtimestamp(at, UTC),
                 "system": system,
             }
             fields |= {"object_kind": kind or None, "code": code or None}
             await notifier.event(msgspec.convert(fields, Event))
         if events:
-            await database.write(partial(event_log.forget_events, ids=[event[0] for event in events]))
+            await database.write(partial(event_log.delete_events, ids=[event[0] for event in events]))
         await notifier.tick()
         await wakeup.wait("notify", 1.0)

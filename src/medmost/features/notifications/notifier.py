@@ -17,27 +17,27 @@ import structlog
 
 from medmost.config import Contacts, Person
 from medmost.domain.values.maintenance_windows import parse
-from medmost.features.notifications.contact_urls import Ways, names_of_addresses, with_addresses
-from medmost.features.notifications.destinations import ANYWHERE, Destinations
-from medmost.features.notifications.rules import Rules, acknowledged, open_troubles, resumed
+from medmost.features.notifications.contact_urls import UrlTemplates, address_labels, with_method_urls
+from medmost.features.notifications.destinations import PUBLIC_HOSTS, Destinations
+from medmost.features.notifications.rules import Rules, acknowledged, after_restart, list_open_incidents
 from medmost.features.notifications.sender import apprise_send, recipients
-from medmost.features.notifications.silences import NOTHING, EnteredPerson, NotifyPreferences, Silence
-from medmost.features.notifications.state import Event, Notice, NoticeBook, QueuedNotice
-from medmost.features.notifications.texts import write_trial
+from medmost.features.notifications.silences import NO_PREFERENCES, ConsoleContact, NotifyPreferences, Silence
+from medmost.features.notifications.state import Event, Notification, NotifierState, QueuedNotification
+from medmost.features.notifications.texts import render_test_notification
 from medmost.i18n.names import Lang, Titles
 
-STEP: Final = timedelta(minutes=5)
+QUIET_HOURS_STEP: Final = timedelta(minutes=5)
 """The step used to search for the end of quiet hours. Postponed notifications are at most this late."""
-LONGEST_NIGHT: Final = timedelta(days=1)
+MAX_QUIET_HOURS: Final = timedelta(days=1)
 
 
 def post(
-    state: NoticeBook,
-    notice: Notice,
+    state: NotifierState,
+    notice: Notification,
     people: Mapping[int, Person],
     night: str,
     silences: Sequence[Silence] = (),
-) -> NoticeBook:
+) -> NotifierState:
     """Return the state with the notification queued for every address of every matching contact.
 
     If a silence applies, the notification is postponed. It is canceled if the incident ends in the meantime.
@@ -52,7 +52,7 @@ def post(
         (silence.until for silence in silences if not notice.over and silence.covers(notice)), default=None
     )
     pending = [
-        QueuedNotice(
+        QueuedNotification(
             notice=notice,
             to=(number, url_index),
             not_before=max(_send_time(people[number], notice, night), silenced_until or notice.at),
@@ -79,12 +79,12 @@ def post(
     return msgspec.structs.replace(state, outbox=(*state.outbox, *pending), told=notified_by_incident)
 
 
-def _is_cancelable(person: Person, notice: Notice, silenced_until: datetime | None) -> bool:
+def _is_cancelable(person: Person, notice: Notification, silenced_until: datetime | None) -> bool:
     """Return whether the notification is delayed, and so can be canceled by an acknowledgment or recovery."""
     return not notice.over and (bool(person.after) or silenced_until is not None)
 
 
-def called(state: NoticeBook, pending: QueuedNotice) -> NoticeBook:
+def mark_notified(state: NotifierState, pending: QueuedNotification) -> NotifierState:
     """Return the state updated to record that a contact has received a delayed notification."""
     incident = pending.notice.incident
     if not pending.waits or incident not in state.told:
@@ -93,7 +93,7 @@ def called(state: NoticeBook, pending: QueuedNotice) -> NoticeBook:
     return msgspec.structs.replace(state, told={**state.told, incident: contact_ids})
 
 
-def still_due(state: NoticeBook) -> NoticeBook:
+def prune_state(state: NotifierState) -> NotifierState:
     """Return the state without obsolete entries.
 
     This drops the delayed notifications of incidents that have ended or been acknowledged, and the lists of
@@ -113,7 +113,7 @@ def still_due(state: NoticeBook) -> NoticeBook:
     return state if unchanged else msgspec.structs.replace(state, outbox=outbox, told=notified)
 
 
-def _needs_attention(state: NoticeBook, incident: str) -> bool:
+def _needs_attention(state: NotifierState, incident: str) -> bool:
     ongoing = state.spells.get(incident)
     return (
         incident in state.digests
@@ -123,7 +123,7 @@ def _needs_attention(state: NoticeBook, incident: str) -> bool:
 
 
 def _should_notify(
-    person: Person, contact_id: int, notice: Notice, already_notified: tuple[int, ...]
+    person: Person, contact_id: int, notice: Notification, already_notified: tuple[int, ...]
 ) -> bool:
     # Every contact who was notified of the incident gets the recovery, even if off duty.
     if notice.over:
@@ -132,15 +132,15 @@ def _should_notify(
     return subscribed and person.on_duty((notice.at + timedelta(minutes=person.after)).timestamp())
 
 
-def _send_time(person: Person, notice: Notice, night: str) -> datetime:
+def _send_time(person: Person, notice: Notification, night: str) -> datetime:
     """Return the earliest send time, after the contact's escalation delay and any quiet hours."""
     at = notice.at if notice.over else notice.at + timedelta(minutes=person.after)
     window = parse(night) if night and not notice.critical else None
     if window is None:
         return at
     send_at = at
-    while window.holds(send_at.timestamp()) and send_at - at < LONGEST_NIGHT:
-        send_at += STEP
+    while window.holds(send_at.timestamp()) and send_at - at < MAX_QUIET_HOURS:
+        send_at += QUIET_HOURS_STEP
     return send_at
 
 
@@ -150,14 +150,14 @@ Send = Callable[..., Awaitable[bool]]
 
 If the URL contains several recipients, a fourth argument selects the recipient.
 """
-FIRST_RETRY: Final = timedelta(seconds=30)
-LONGEST_RETRY: Final = timedelta(minutes=15)
-GIVE_UP: Final = timedelta(hours=72)  # same as the retry period of a delivery
-HEED_EVERY: Final = timedelta(seconds=5)
+INITIAL_RETRY_DELAY: Final = timedelta(seconds=30)
+MAX_RETRY_DELAY: Final = timedelta(minutes=15)
+RETRY_PERIOD: Final = timedelta(hours=72)  # same as the retry period of a delivery
+PREFERENCES_REFRESH_INTERVAL: Final = timedelta(seconds=5)
 
 
 async def _no_preferences() -> NotifyPreferences:
-    return NOTHING
+    return NO_PREFERENCES
 
 
 class Notifier:
@@ -177,8 +177,8 @@ class Notifier:
         self,
         contacts: Contacts,
         clock: Callable[[], datetime],
-        load: Callable[[], Awaitable[NoticeBook | None]],
-        save: Callable[[NoticeBook], Awaitable[None]],
+        load: Callable[[], Awaitable[NotifierState | None]],
+        save: Callable[[NotifierState], Awaitable[None]],
         send: Send = apprise_send,
         *,
         quiet: float = 15,
@@ -186,12 +186,12 @@ class Notifier:
         titles: Titles = MappingProxyType({}),
         night: str = "",
         load_preferences: Callable[[], Awaitable[NotifyPreferences]] = _no_preferences,
-        destinations: Destinations = ANYWHERE,
-        ways: Ways = MappingProxyType({}),
+        destinations: Destinations = PUBLIC_HOSTS,
+        ways: UrlTemplates = MappingProxyType({}),
     ) -> None:
         self._url_templates = ways
         self._contacts, self._night, self._lang = contacts, night, lang
-        self._load_preferences, self._preferences = load_preferences, NOTHING
+        self._load_preferences, self._preferences = load_preferences, NO_PREFERENCES
         self._refreshed_at: datetime | None = None
         self._owns_state = False
         self._clock = clock
@@ -200,8 +200,8 @@ class Notifier:
         self._send = send
         self.destinations = destinations
         self._rules = Rules(quiet=timedelta(seconds=quiet), lang=lang, titles=dict(titles))
-        self._state: NoticeBook | None = None
-        self._saved_state: NoticeBook | None = None  # the last state passed to `save`
+        self._state: NotifierState | None = None
+        self._saved_state: NotifierState | None = None  # the last state passed to `save`
         self._state_lock = asyncio.Lock()
         self._send_lock = asyncio.Lock()
 
@@ -219,7 +219,10 @@ class Notifier:
         """Announce incidents that have lasted long enough, save the state and send due notifications."""
         async with self._state_lock:
             self._owns_state = True
-            if self._refreshed_at is None or self._clock() - self._refreshed_at >= HEED_EVERY:
+            if (
+                self._refreshed_at is None
+                or self._clock() - self._refreshed_at >= PREFERENCES_REFRESH_INTERVAL
+            ):
                 await self._refresh_preferences()
             state, notices = self._rules.tick(await self._current_state(), self._clock())
             self._state = self._enqueue(state, notices)
@@ -228,7 +231,7 @@ class Notifier:
             addresses = {pending.to for pending in self._state.outbox}
             await asyncio.gather(*(self._send_to_address(address) for address in sorted(addresses)))
 
-    async def heed(self) -> None:
+    async def refresh_preferences(self) -> None:
         """Reload the user preferences and apply them immediately."""
         async with self._state_lock:
             await self._refresh_preferences()
@@ -252,40 +255,40 @@ class Notifier:
         """
         people = dict(enumerate(self._contacts.people)) | self._preferences.people
         return {
-            contact_id: with_addresses(person, self._url_templates) for contact_id, person in people.items()
+            contact_id: with_method_urls(person, self._url_templates) for contact_id, person in people.items()
         }
 
     async def unacknowledged(self) -> list[str]:
         """Return the keys of the incidents that have not been acknowledged."""
         async with self._state_lock:
             await self._refresh_preferences()
-            return acknowledged(self._state or NoticeBook())[1]
+            return acknowledged(self._state or NotifierState())[1]
 
-    async def open_troubles(self) -> list[dict[str, object]]:
-        """Return the incidents that have been announced and are still open. See `rules.open_troubles`."""
+    async def open_incidents(self) -> list[dict[str, object]]:
+        """Return the announced incidents that are still open. See `rules.list_open_incidents`."""
         async with self._state_lock:
             await self._refresh_preferences()
-            return open_troubles(self._state or NoticeBook())
+            return list_open_incidents(self._state or NotifierState())
 
     async def trial(self) -> list[dict[str, object]]:
         """Send a test notification to every address immediately, and return which addresses accepted it.
 
         The results identify an address only by its contact method or URL scheme.
         """
-        notice = write_trial(self._clock(), self._lang)
+        notice = render_test_notification(self._clock(), self._lang)
         results: list[dict[str, object]] = []
-        await self.heed()
+        await self.refresh_preferences()
         for contact_id, person in self.people.items():
-            for url_index, channel in enumerate(names_of_addresses(person)):
-                pending = QueuedNotice(notice=notice, to=(contact_id, url_index), not_before=notice.at)
+            for url_index, channel in enumerate(address_labels(person)):
+                pending = QueuedNotification(notice=notice, to=(contact_id, url_index), not_before=notice.at)
                 names = await self._recipients((contact_id, url_index))
                 accepted = all([await self._try_send(pending, name) for name in names])
                 results.append({"name": person.name, "channel": channel, "taken": accepted})
         return results
 
-    async def _current_state(self) -> NoticeBook:
+    async def _current_state(self) -> NotifierState:
         if self._state is None or not self._owns_state:
-            self._state = self._saved_state = resumed(await self._load() or NoticeBook())
+            self._state = self._saved_state = after_restart(await self._load() or NotifierState())
         return self._state
 
     async def _save_if_changed(self) -> None:
@@ -293,11 +296,11 @@ class Notifier:
             await self._save(self._state)
             self._saved_state = self._state
 
-    def _enqueue(self, state: NoticeBook, notices: list[Notice]) -> NoticeBook:
+    def _enqueue(self, state: NotifierState, notices: list[Notification]) -> NotifierState:
         for notice in notices:
             log.warning("notification created", code=notice.code, title=notice.title)
             state = post(state, notice, self.people, self._night, self._preferences.silences)
-        return still_due(state)
+        return prune_state(state)
 
     async def _send_to_address(self, address: tuple[int, int]) -> None:
         """Send the due notifications of one address in order, to each recipient separately.
@@ -320,8 +323,8 @@ class Notifier:
                 blocked |= {(incident, name) for name in names if name not in pending.taken_by}
 
     async def _send_to_recipients(
-        self, pending: QueuedNotice, eligible: list[str], names: tuple[str, ...]
-    ) -> tuple[QueuedNotice, set[str]]:
+        self, pending: QueuedNotification, eligible: list[str], names: tuple[str, ...]
+    ) -> tuple[QueuedNotification, set[str]]:
         """Send one notification to the eligible recipients, saving the state after each one.
 
         Returns:
@@ -346,7 +349,7 @@ class Notifier:
         return pending, failed
 
     async def _update_outbox(
-        self, pending: QueuedNotice, replacement: QueuedNotice | None, *, delivered: bool = False
+        self, pending: QueuedNotification, replacement: QueuedNotification | None, *, delivered: bool = False
     ) -> None:
         async with self._state_lock:
             state = await self._current_state()
@@ -354,7 +357,7 @@ class Notifier:
             state = msgspec.structs.replace(
                 state, outbox=tuple(entry for entry in outbox if entry is not None)
             )
-            self._state = called(state, pending) if delivered else state
+            self._state = mark_notified(state, pending) if delivered else state
             await self._save_if_changed()
 
     async def _recipients(self, address: tuple[int, int]) -> tuple[str, ...]:
@@ -364,7 +367,7 @@ class Notifier:
             await asyncio.to_thread(recipients, person.urls[address[1]]) if person and url_exists else ("",)
         )
 
-    async def _try_send(self, pending: QueuedNotice, recipient: str) -> bool:
+    async def _try_send(self, pending: QueuedNotification, recipient: str) -> bool:
         contact_id, url_index = pending.to
         person = self.people.get(contact_id)
         if person is None or url_index >= len(person.urls):
@@ -396,15 +399,15 @@ class Notifier:
 
     def _guard_connections(self, person: Person) -> AbstractContextManager[None]:
         """Return a context manager that blocks connections to hosts that the settings do not allow."""
-        if isinstance(person, EnteredPerson):
+        if isinstance(person, ConsoleContact):
             return self.destinations.watch(entered=True, unchecked=not person.checked)
         return self.destinations.watch(entered=False)
 
-    def _schedule_retry(self, pending: QueuedNotice) -> QueuedNotice | None:
+    def _schedule_retry(self, pending: QueuedNotification) -> QueuedNotification | None:
         """Return the entry rescheduled with exponential backoff, or None if its retry period has expired."""
         now = self._clock()
-        if now - pending.notice.at >= GIVE_UP:
+        if now - pending.notice.at >= RETRY_PERIOD:
             log.error("notification abandoned", code=pending.notice.code, title=pending.notice.title)
             return None
-        delay = min(FIRST_RETRY * 2 ** min(pending.attempts, 10), LONGEST_RETRY)
+        delay = min(INITIAL_RETRY_DELAY * 2 ** min(pending.attempts, 10), MAX_RETRY_DELAY)
         return msgspec.structs.replace(pending, attempts=pending.attempts + 1, not_before=now + delay)

@@ -11,11 +11,11 @@ from typing import Final
 
 import msgspec
 
-from medmost.features.notifications.state import Digest, Event, Notice, NoticeBook, OngoingTrouble
-from medmost.features.notifications.texts import write_notice
+from medmost.features.notifications.state import Digest, Event, Notification, NotifierState, OngoingIncident
+from medmost.features.notifications.texts import render_notification
 from medmost.i18n.names import Lang, Titles
 
-DIGEST_EVERY: Final = timedelta(hours=1)
+DIGEST_INTERVAL: Final = timedelta(hours=1)
 _START_EVENTS: Final = {
     "unreachable": "outage",
     "token": "token",
@@ -76,7 +76,7 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
     lang: Lang = "ru"
     titles: Titles = {}
 
-    def event(self, state: NoticeBook, event: Event) -> tuple[NoticeBook, list[Notice]]:
+    def event(self, state: NotifierState, event: Event) -> tuple[NotifierState, list[Notification]]:
         """Apply an event, and return the new state and the notifications to send."""
         if event.kind in _DIGEST_EVENTS:
             return self._add_to_digest(state, event), []
@@ -89,9 +89,9 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
             updated, notices = self._handle_start(group, incident, event)
         return (state if updated is incident else _with_incident(state, key, updated)), notices
 
-    def tick(self, state: NoticeBook, now: datetime) -> tuple[NoticeBook, list[Notice]]:
+    def tick(self, state: NotifierState, now: datetime) -> tuple[NotifierState, list[Notification]]:
         """Advance the state to `now`, and return the new state and the notifications that became due."""
-        notices: list[Notice] = []
+        notices: list[Notification] = []
         for key, incident in state.spells.items():
             updated, new_notices = self._advance(key.partition("|")[0], incident, now)
             notices += new_notices
@@ -105,14 +105,14 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         return state, notices
 
     def _handle_start(
-        self, group: str, incident: OngoingTrouble | None, event: Event
-    ) -> tuple[OngoingTrouble | None, list[Notice]]:
-        new_notices: list[Notice] = []
+        self, group: str, incident: OngoingIncident | None, event: Event
+    ) -> tuple[OngoingIncident | None, list[Notification]]:
+        new_notices: list[Notification] = []
         # Close an incident that recovered long enough ago before starting the next one.
         if incident is not None:
             incident, new_notices = self._advance(group, incident, event.at)
         if incident is None:
-            incident = OngoingTrouble(event=event)
+            incident = OngoingIncident(event=event)
             if group in _IMMEDIATE_GROUPS:
                 return self._announce(group, incident, event.at, new_notices)
         elif incident.calm_since is not None:
@@ -120,8 +120,8 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         return incident, new_notices
 
     def _handle_end(
-        self, group: str, incident: OngoingTrouble | None, at: datetime
-    ) -> tuple[OngoingTrouble | None, list[Notice]]:
+        self, group: str, incident: OngoingIncident | None, at: datetime
+    ) -> tuple[OngoingIncident | None, list[Notification]]:
         if incident is None or incident.calm_since is not None:
             return incident, []
         # The incident may have lasted long enough to be announced without a tick in between.
@@ -131,8 +131,8 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         return msgspec.structs.replace(updated, calm_since=at), new_notices
 
     def _advance(
-        self, group: str, incident: OngoingTrouble, now: datetime
-    ) -> tuple[OngoingTrouble | None, list[Notice]]:
+        self, group: str, incident: OngoingIncident, now: datetime
+    ) -> tuple[OngoingIncident | None, list[Notification]]:
         if incident.calm_since is not None:
             if now - incident.calm_since < self.quiet:
                 return incident, []
@@ -145,12 +145,12 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         return incident, []
 
     def _announce(
-        self, group: str, incident: OngoingTrouble, at: datetime, earlier_notices: list[Notice]
-    ) -> tuple[OngoingTrouble | None, list[Notice]]:
+        self, group: str, incident: OngoingIncident, at: datetime, earlier_notices: list[Notification]
+    ) -> tuple[OngoingIncident | None, list[Notification]]:
         notice = self._build_notification(group, group, incident.event, at)
         return msgspec.structs.replace(incident, announced=True), [*earlier_notices, notice]
 
-    def _add_to_digest(self, state: NoticeBook, event: Event) -> NoticeBook:
+    def _add_to_digest(self, state: NotifierState, event: Event) -> NotifierState:
         key = _incident_key(_DIGEST_EVENTS[event.kind][0], event)
         digest = state.digests.get(key)
         if digest is None or digest.count == 0:
@@ -158,12 +158,14 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
             digest = Digest(event=event, since=event.at, sent=sent)
         return _with_digest(state, key, msgspec.structs.replace(digest, count=digest.count + 1))
 
-    def _flush_digest(self, digest: Digest, now: datetime) -> tuple[Digest | None, list[Notice]]:
+    def _flush_digest(self, digest: Digest, now: datetime) -> tuple[Digest | None, list[Notification]]:
         """Report a digest if it is due: after the quiet period the first time, and then once per hour."""
         if digest.count == 0:
-            expired = digest.sent is None or now - digest.sent >= DIGEST_EVERY
+            expired = digest.sent is None or now - digest.sent >= DIGEST_INTERVAL
             return (None if expired and not is_open(digest) else digest), []
-        due = now - digest.since >= self.quiet if digest.sent is None else now - digest.sent >= DIGEST_EVERY
+        due = (
+            now - digest.since >= self.quiet if digest.sent is None else now - digest.sent >= DIGEST_INTERVAL
+        )
         if not due:
             return digest, []
         group, text = _DIGEST_EVENTS[digest.event.kind]
@@ -172,8 +174,10 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
 
     def _build_notification(
         self, text: str, group: str, event: Event, at: datetime, count: int = 1, *, over: bool = False
-    ) -> Notice:
-        rendered = write_notice(text, group, event, at=at, lang=self.lang, count=count, titles=self.titles)
+    ) -> Notification:
+        rendered = render_notification(
+            text, group, event, at=at, lang=self.lang, count=count, titles=self.titles
+        )
         return msgspec.structs.replace(
             rendered,
             system=event.system,
@@ -184,7 +188,7 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def resumed(state: NoticeBook) -> NoticeBook:
+def after_restart(state: NotifierState) -> NotifierState:
     """Return the state to use after a restart.
 
     Incidents that were not announced are dropped, because their status during the downtime is unknown.
@@ -206,7 +210,7 @@ def is_open(digest: Digest) -> bool:
     )
 
 
-def open_troubles(state: NoticeBook) -> list[dict[str, object]]:
+def list_open_incidents(state: NotifierState) -> list[dict[str, object]]:
     """Return the incidents that have been announced and are still open, oldest first.
 
     The result contains only codes and names from fixed lists. An incident about a patient's record stays open
@@ -234,7 +238,7 @@ def open_troubles(state: NoticeBook) -> list[dict[str, object]]:
     ]
 
 
-def acknowledged(state: NoticeBook, until: datetime | None = None) -> tuple[NoticeBook, list[str]]:
+def acknowledged(state: NotifierState, until: datetime | None = None) -> tuple[NotifierState, list[str]]:
     """Acknowledge the open incidents and cancel their delayed notifications.
 
     If `until` is set, only incidents that had started by then are acknowledged, because the user could not
@@ -280,7 +284,7 @@ def _incident_key(group: str, event: Event) -> str:
     return f"{key}|{event.code}" if group in ("brake", "drift", "certificate") else key
 
 
-def _with_incident(state: NoticeBook, key: str, incident: OngoingTrouble | None) -> NoticeBook:
+def _with_incident(state: NotifierState, key: str, incident: OngoingIncident | None) -> NotifierState:
     incidents = (
         {**state.spells, key: incident}
         if incident
@@ -289,7 +293,7 @@ def _with_incident(state: NoticeBook, key: str, incident: OngoingTrouble | None)
     return msgspec.structs.replace(state, spells=incidents)
 
 
-def _with_digest(state: NoticeBook, key: str, digest: Digest | None) -> NoticeBook:
+def _with_digest(state: NotifierState, key: str, digest: Digest | None) -> NotifierState:
     digests = (
         {**state.digests, key: digest}
         if digest

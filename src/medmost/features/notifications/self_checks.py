@@ -12,7 +12,11 @@ from medmost.features.notifications.state import Event
 
 log = structlog.get_logger("medmost.notify")
 GIGABYTE: Final = 1_000_000_000
-LIMITS: Final = ((1, "MM-CERTIFICATE-DAY"), (7, "MM-CERTIFICATE-WEEK"), (30, "MM-CERTIFICATE-MONTH"))
+EXPIRY_THRESHOLDS: Final = (
+    (1, "MM-CERTIFICATE-DAY"),
+    (7, "MM-CERTIFICATE-WEEK"),
+    (30, "MM-CERTIFICATE-MONTH"),
+)
 """Certificate expiry thresholds in days, most severe first."""
 PATIENCE: Final = 10.0
 
@@ -24,8 +28,8 @@ def certificate_events(days: int | None, system: str, at: datetime) -> list[Even
     """
     if days is None:
         return []
-    reached = next((code for limit, code in LIMITS if days <= limit), None)
-    cleared = [code for limit, code in LIMITS if days > limit]
+    reached = next((code for limit, code in EXPIRY_THRESHOLDS if days <= limit), None)
+    cleared = [code for limit, code in EXPIRY_THRESHOLDS if days > limit]
     events = [Event(kind="certificate-ok", at=at, system=system, code=code) for code in cleared]
     return events + ([Event(kind="certificate", at=at, system=system, code=reached)] if reached else [])
 

@@ -7,12 +7,12 @@ import copy
 from functools import lru_cache
 from typing import Any, Final
 
-from medmost.features.notifications.apprise_urls import plugin_of
+from medmost.features.notifications.apprise_urls import load_plugin
 
-COPIES: Final = ("cc", "bcc")
-LISTS: Final = (
+COPY_ATTRIBUTES: Final = ("cc", "bcc")
+RECIPIENT_ATTRIBUTES: Final = (
     "targets",
-    *COPIES,
+    *COPY_ATTRIBUTES,
     "channels",
     "channel_ids",
     "rooms",
@@ -39,21 +39,21 @@ async def apprise_send(url: str, title: str, body: str, recipient: str = "") -> 
     return await asyncio.to_thread(_send, url, title, body, recipient)
 
 
-def usable(url: str) -> bool:
+def is_valid_url(url: str) -> bool:
     """Return whether Apprise can parse the URL. Makes no network requests."""
-    return plugin_of(url) is not None
+    return load_plugin(url) is not None
 
 
 @lru_cache(maxsize=256)
 def recipients(url: str) -> tuple[str, ...]:
     """Return all recipients of a URL, including CC and BCC. Return `("",)` if it specifies none."""
-    plugin = plugin_of(url)
+    plugin = load_plugin(url)
     return (plugin is not None and tuple(_split_by_recipient(plugin))) or ("",)
 
 
 def _split_by_recipient(plugin: Any) -> dict[str, Any]:
     """Return a copy of the plugin for each recipient, keyed by recipient name."""
-    attributes: dict[str, Any] = {name: getattr(plugin, name, None) for name in LISTS}
+    attributes: dict[str, Any] = {name: getattr(plugin, name, None) for name in RECIPIENT_ATTRIBUTES}
     lists = {name: members for name, members in attributes.items() if isinstance(members, list | tuple | set)}
     targets = lists.get("targets", ())
     has_names = any(isinstance(target, tuple) for target in targets)  # (name, address)
@@ -61,13 +61,13 @@ def _split_by_recipient(plugin: Any) -> dict[str, Any]:
     plugins = {}
     for name, members in lists.items():
         for recipient in sorted(members, key=str):
-            if name in COPIES and recipient in addressed:
+            if name in COPY_ATTRIBUTES and recipient in addressed:
                 continue
-            addressed |= {str(recipient)} if name in COPIES else set()
+            addressed |= {str(recipient)} if name in COPY_ATTRIBUTES else set()
             clone = copy.copy(plugin)
             for other, value in lists.items():
                 setattr(clone, other, type(value)())
-            if name in COPIES:  # an email needs a primary recipient
+            if name in COPY_ATTRIBUTES:  # an email needs a primary recipient
                 clone.targets = [(False, recipient) if has_names else recipient]
             else:
                 setattr(clone, name, type(members)((recipient,)))
@@ -78,7 +78,7 @@ def _split_by_recipient(plugin: Any) -> dict[str, Any]:
 def _send(url: str, title: str, body: str, recipient: str) -> bool:
     import apprise
 
-    plugin = plugin_of(url)
+    plugin = load_plugin(url)
     if plugin is not None and recipient:
         plugin = _split_by_recipient(plugin).get(recipient)
     if plugin is None:

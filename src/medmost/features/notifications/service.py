@@ -15,10 +15,10 @@ from medmost.domain.record import Side
 from medmost.domain.values.contacts import ADDRESS_PARSERS, CONTACT_METHODS, InvalidAddress
 from medmost.domain.values.maintenance_windows import parse
 from medmost.features.checks.schemas import CheckFinding
-from medmost.features.common.service import known_kinds, note
+from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.notifications import silences
 from medmost.features.notifications import store as contacts
-from medmost.features.notifications.contact_urls import names_of_addresses, with_addresses
+from medmost.features.notifications.contact_urls import address_labels, with_method_urls
 from medmost.features.notifications.destinations import Forbidden
 from medmost.features.notifications.schemas import (
     Acknowledged,
@@ -36,18 +36,18 @@ from medmost.features.notifications.schemas import (
     Trouble,
 )
 from medmost.features.notifications.schemas import Silence as SilenceResponse
-from medmost.features.notifications.sender import usable
-from medmost.features.notifications.silences import EnteredPerson, Silence
+from medmost.features.notifications.sender import is_valid_url
+from medmost.features.notifications.silences import ConsoleContact, Silence
 from medmost.logging import mask
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 
-LONGEST_SILENCE: Final = 7 * 24 * 60  # minutes
+MAX_SILENCE_MINUTES: Final = 7 * 24 * 60  # minutes
 
 
 async def list_troubles(app: App, _: ListTroubles) -> list[Trouble]:
     """Return the incidents that have been announced and are still open."""
-    return msgspec.convert(await app.notifier.open_troubles(), list[Trouble])
+    return msgspec.convert(await app.notifier.open_incidents(), list[Trouble])
 
 
 async def acknowledge_troubles(app: App, request: AcknowledgeTroubles) -> Acknowledged:
@@ -56,11 +56,13 @@ async def acknowledge_troubles(app: App, request: AcknowledgeTroubles) -> Acknow
 
     def write(tx: Transaction) -> None:
         settings.set_setting(tx, silences.ACKNOWLEDGED, now.isoformat())
-        note(tx, app, {"act": "notice.acknowledge", "actor": request.actor, "incidents": incidents})
+        append_journal_entry(
+            tx, app, {"act": "notice.acknowledge", "actor": request.actor, "incidents": incidents}
+        )
 
     if incidents:
         await app.database.write(write)
-        await app.notifier.heed()
+        await app.notifier.refresh_preferences()
     return Acknowledged(incidents)
 
 
@@ -74,14 +76,14 @@ async def show_rules(app: App, _: ShowRules) -> Rules:
 
     Only the scheme of each URL is returned, because the rest may contain a password.
     """
-    await app.notifier.heed()
+    await app.notifier.refresh_preferences()
     now, notices = _now(app), app.config.notices
     people = [
         {
             **msgspec.to_builtins(person),
-            "own": number >= contacts.FIRST,
+            "own": number >= contacts.FIRST_CONTACT_ID,
             "on_duty": person.on_duty(now.timestamp()),
-            "channels": names_of_addresses(person),
+            "channels": address_labels(person),
         }
         for number, person in app.notifier.people.items()
     ]
@@ -107,17 +109,17 @@ async def save_contact(app: App, request: SaveContact) -> dict[str, str]:
         Refused: MM-NTF-CONTACT if an address, duty window, event, kind or system is invalid.
     """
     person, actor = _validate_contact(app, request), request.actor
-    for url in with_addresses(person, app.config.notices.ways).urls:
+    for url in with_method_urls(person, app.config.notices.ways).urls:
         await _check_destination(app, url)
 
     def write(tx: Transaction) -> None:
         contacts.save(
             tx, app.context.cipher, person.name, msgspec.json.encode(person), actor, app.context.clock.now()
         )
-        note(tx, app, {"act": "contact.save", "actor": actor, "contact": person.name})
+        append_journal_entry(tx, app, {"act": "contact.save", "actor": actor, "contact": person.name})
 
     await app.database.write(write)
-    await app.notifier.heed()
+    await app.notifier.refresh_preferences()
     return {"saved": person.name}
 
 
@@ -137,10 +139,10 @@ async def remove_contact(app: App, request: RemoveContact) -> dict[str, str]:
                 "no contact with this name was added in the console: "
                 f"{name}; other contacts are defined in contacts.people",
             )
-        note(tx, app, {"act": "contact.remove", "actor": request.actor, "contact": name})
+        append_journal_entry(tx, app, {"act": "contact.remove", "actor": request.actor, "contact": name})
 
     await app.database.write(write)
-    await app.notifier.heed()
+    await app.notifier.refresh_preferences()
     return {"removed": name}
 
 
@@ -151,7 +153,7 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
         Fatal: MM-NTF-SILENCE if the duration, group or system is invalid.
     """
     group, system, kind, now = request.group, request.system, request.kind, _now(app)
-    if not 0 < request.minutes <= LONGEST_SILENCE:
+    if not 0 < request.minutes <= MAX_SILENCE_MINUTES:
         raise Fatal(
             "MM-NTF-SILENCE",
             "Пауза длится от минуты до 7 суток",
@@ -163,17 +165,17 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
             f"Пауза — для события из списка ({', '.join(EVENTS)}) и системы gosuslugi или emias",
             f"the event must be one of {', '.join(EVENTS)}, and the system gosuslugi or emias",
         )
-    known_kinds(app, kind or None)
+    resolve_kinds(app, kind or None)
     until, reason = now + timedelta(minutes=request.minutes), mask(request.reason[:500])
     silence = Silence(group=group, system=system, kind=kind, until=until, by=request.actor, why=reason)
 
     def write(tx: Transaction) -> None:
-        silences.keep_quiet(tx, silence, now)
+        silences.add_silence(tx, silence, now)
         details = {"group": group, "system": system, "kind": kind, "until": until.isoformat()}
-        note(tx, app, {"act": "silence.begin", "actor": request.actor, **details})
+        append_journal_entry(tx, app, {"act": "silence.begin", "actor": request.actor, **details})
 
     await app.database.write(write)
-    await app.notifier.heed()
+    await app.notifier.refresh_preferences()
     return {"until": until.isoformat()}
 
 
@@ -185,16 +187,16 @@ async def end_silence(app: App, request: EndSilence) -> dict[str, int]:
     """
 
     def write(tx: Transaction) -> None:
-        if not silences.speak_again(tx, request.place, _now(app)):
+        if not silences.remove_silence(tx, request.place, _now(app)):
             raise Fatal(
                 "MM-NTF-NOSILENCE",
                 "Такой паузы нет или она кончилась",
                 "this silence does not exist or has already ended",
             )
-        note(tx, app, {"act": "silence.end", "actor": request.actor})
+        append_journal_entry(tx, app, {"act": "silence.end", "actor": request.actor})
 
     await app.database.write(write)
-    await app.notifier.heed()
+    await app.notifier.refresh_preferences()
     return {"ended": request.place}
 
 
@@ -228,7 +230,7 @@ async def _check_destination(app: App, url: str) -> None:
         ) from error
 
 
-def _validate_contact(app: App, request: SaveContact) -> EnteredPerson:
+def _validate_contact(app: App, request: SaveContact) -> ConsoleContact:
     """Validate the request and return the contact that it describes."""
     fields = {
         name: value
@@ -237,21 +239,21 @@ def _validate_contact(app: App, request: SaveContact) -> EnteredPerson:
     }
     fields |= _parse_contact_methods(app, request)
     try:
-        person = msgspec.convert(fields | {"checked": True}, EnteredPerson, strict=False)
+        person = msgspec.convert(fields | {"checked": True}, ConsoleContact, strict=False)
     except msgspec.ValidationError as error:
         raise _contact_error(str(error), str(error)) from error
     if any(contact.name == person.name for contact in app.config.contacts.people):
         raise _contact_error(
             "это имя записано в contacts.people", "this name is already defined in contacts.people", "name"
         )
-    if invalid_url := next((url for url in person.urls if not usable(url)), None):
+    if invalid_url := next((url for url in person.urls if not is_valid_url(url)), None):
         scheme = invalid_url.partition("://")[0][:20]
         raise _contact_error(
             f"адрес «{scheme}…» не годится: нужны адреса Apprise, например mailtos://…",
             f"`{scheme}…` cannot be used: enter an Apprise URL such as mailtos://…",
             "urls",
         )
-    if not with_addresses(person, app.config.notices.ways).urls:
+    if not with_method_urls(person, app.config.notices.ways).urls:
         raise _contact_error(
             "укажите, куда писать: почту, Telegram, телефон или другой адрес",
             "enter an email address, a Telegram chat, a phone number or another address",

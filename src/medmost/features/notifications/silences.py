@@ -17,13 +17,13 @@ from medmost.config.settings import Person
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.features.notifications import store as contacts
-from medmost.features.notifications.state import Notice
+from medmost.features.notifications.state import Notification
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 
 ACKNOWLEDGED: Final = "notices.acknowledged"
 SILENCES: Final = "notices.silences"
-MOST_SILENCES: Final = 100
+MAX_SILENCES: Final = 100
 
 
 class Silence(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,7 +40,7 @@ class Silence(msgspec.Struct, frozen=True, kw_only=True):
     by: str
     why: str = ""
 
-    def covers(self, notice: Notice) -> bool:
+    def covers(self, notice: Notification) -> bool:
         """Return whether this silence applies. A silence for one kind never covers a system-wide incident."""
         return (
             notice.at < self.until
@@ -50,7 +50,7 @@ class Silence(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-class EnteredPerson(Person, frozen=True, kw_only=True):
+class ConsoleContact(Person, frozen=True, kw_only=True):
     """A contact that was added in the console.
 
     `checked` is true if its URLs were validated by `Destinations`. It is false for contacts saved by version
@@ -63,13 +63,13 @@ class EnteredPerson(Person, frozen=True, kw_only=True):
 class NotifyPreferences(msgspec.Struct, frozen=True, kw_only=True):
     """The stored preferences. `people` contains the contacts added in the console, by ID."""
 
-    people: dict[int, EnteredPerson] = {}
+    people: dict[int, ConsoleContact] = {}
     silences: tuple[Silence, ...] = ()
     acknowledged: datetime | None = None
 
 
-NOTHING: Final = NotifyPreferences()
-NOBODY: Final = MappingProxyType[int, Person]({})
+NO_PREFERENCES: Final = NotifyPreferences()
+NO_CONTACTS: Final = MappingProxyType[int, Person]({})
 
 
 def read(tx: Transaction, cipher: Cipher) -> NotifyPreferences:
@@ -77,7 +77,7 @@ def read(tx: Transaction, cipher: Cipher) -> NotifyPreferences:
     acknowledged_at = settings.setting(tx, ACKNOWLEDGED)
     return NotifyPreferences(
         people={
-            contact_id: msgspec.json.decode(body, type=EnteredPerson)
+            contact_id: msgspec.json.decode(body, type=ConsoleContact)
             for contact_id, body in contacts.listed(tx, cipher).items()
         },
         silences=silences(tx),
@@ -91,21 +91,21 @@ def silences(tx: Transaction) -> tuple[Silence, ...]:
     return msgspec.json.decode(stored, type=tuple[Silence, ...]) if stored else ()
 
 
-def keep_quiet(tx: Transaction, silence: Silence, now: datetime) -> None:
+def add_silence(tx: Transaction, silence: Silence, now: datetime) -> None:
     """Store a silence and delete the expired ones.
 
     Raises:
         Fatal: MM-NTF-SILENCES if the maximum number of silences is already active.
     """
     active = [existing for existing in silences(tx) if existing.until > now]
-    if len(active) >= MOST_SILENCES:
+    if len(active) >= MAX_SILENCES:
         raise Fatal(
             "MM-NTF-SILENCES", "Слишком много пауз: снимите лишние", "too many silences: end some of them"
         )
     _save_silences(tx, [*active, silence])
 
 
-def speak_again(tx: Transaction, index: int, now: datetime) -> bool:
+def remove_silence(tx: Transaction, index: int, now: datetime) -> bool:
     """End the silence at `index` in the list of active silences. Return False if it does not exist."""
     active = [silence for silence in silences(tx) if silence.until > now]
     if not 0 <= index < len(active):

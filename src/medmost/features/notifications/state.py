@@ -1,4 +1,4 @@
-"""Data types for notifications. `NoticeBook` contains all the state that must survive a restart."""
+"""Data types for notifications. `NotifierState` contains all the state that must survive a restart."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     code: str | None = None  # an MM-… code or the remote system's error code
 
 
-class Notice(msgspec.Struct, frozen=True, kw_only=True):
+class Notification(msgspec.Struct, frozen=True, kw_only=True):
     """A rendered notification.
 
     Contacts (`contacts.people`) filter notifications by `group`, `system`, `kind` and `critical`. `incident`
@@ -88,7 +88,7 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
     at: datetime
 
 
-class OngoingTrouble(msgspec.Struct, frozen=True, kw_only=True):
+class OngoingIncident(msgspec.Struct, frozen=True, kw_only=True):
     """An ongoing incident. `event` started it, and `calm_since` is the time of its recovery event, if any."""
 
     event: Event
@@ -110,14 +110,14 @@ class Digest(msgspec.Struct, frozen=True, kw_only=True):
     acknowledged: bool = False  # an operator has acknowledged the last notification
 
 
-class QueuedNotice(msgspec.Struct, frozen=True, kw_only=True):
+class QueuedNotification(msgspec.Struct, frozen=True, kw_only=True):
     """An outbox entry: a notification that has not yet been delivered to one address.
 
     `to` is the contact ID and the index of the URL. `taken_by` lists the recipients in that URL who have
     already received the notification.
     """
 
-    notice: Notice
+    notice: Notification
     to: tuple[int, int]
     taken_by: tuple[str, ...] = ()
     attempts: int = 0
@@ -125,22 +125,22 @@ class QueuedNotice(msgspec.Struct, frozen=True, kw_only=True):
     waits: bool = False  # delayed, and canceled if the incident is acknowledged or ends
 
 
-class NoticeBook(msgspec.Struct, frozen=True, kw_only=True):
+class NotifierState(msgspec.Struct, frozen=True, kw_only=True):
     """The stored state of the notifier: ongoing incidents (`spells`), digests and the outbox."""
 
-    spells: dict[str, OngoingTrouble] = {}
+    spells: dict[str, OngoingIncident] = {}
     digests: dict[str, Digest] = {}
-    outbox: tuple[QueuedNotice, ...] = ()
+    outbox: tuple[QueuedNotification, ...] = ()
     told: dict[str, tuple[int, ...]] = {}
     """The IDs of the contacts notified of each incident. Only they receive its recovery notification."""
     heeded: datetime | None = None
     """The time of the last stored acknowledgment that has been applied."""
 
 
-def encode(state: NoticeBook) -> bytes:
+def encode(state: NotifierState) -> bytes:
     """Serialize the state as JSON."""
     return msgspec.json.encode(state)
 
 
-def decode(data: bytes) -> NoticeBook:
-    return msgspec.json.decode(data, type=NoticeBook)
+def decode(data: bytes) -> NotifierState:
+    return msgspec.json.decode(data, type=NotifierState)

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from medmost.crypto.cipher import Cipher
 from medmost.store.rows import put
-from medmost.store.transaction import Transaction, alone
+from medmost.store.transaction import Transaction, lock_exclusive
 
-FIRST = 1000
+FIRST_CONTACT_ID = 1000
 """The ID of the first stored contact. Lower IDs are the indexes of contacts in the configuration."""
 
 
 def save(tx: Transaction, cipher: Cipher, name: str, payload: bytes, by: str, at: float) -> int:
     """Create or update the contact with this name. Return the ID that the notifier uses for it."""
-    alone(tx)
+    lock_exclusive(tx)
     existing = tx.execute("SELECT number FROM contact WHERE name = ?", (name,)).fetchone()
     max_id = tx.execute("SELECT MAX(number) FROM contact").fetchone()[0]
-    contact_id = existing[0] if existing else (FIRST if max_id is None else max_id + 1)
+    contact_id = existing[0] if existing else (FIRST_CONTACT_ID if max_id is None else max_id + 1)
     body = cipher.seal("contact", name, None, payload)
     put(tx, "contact", "name", name=name, number=contact_id, created_at=at, created_by=by, body=body)
     return int(contact_id)

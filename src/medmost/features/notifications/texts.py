@@ -10,28 +10,28 @@ from functools import cache
 from pathlib import Path
 from types import MappingProxyType
 
-from medmost.features.notifications.state import Event, Notice
+from medmost.features.notifications.state import Event, Notification
 from medmost.i18n.brakes import DRIFTS, REASONS
-from medmost.i18n.catalog import Texts, catalogue
-from medmost.i18n.names import Lang, Titles, duration, kind_name, moment, system_name
+from medmost.i18n.catalog import Texts, load_catalog
+from medmost.i18n.names import Lang, Titles, duration, format_moment, kind_name, system_name
 from medmost.logging import mask
 
 
 @cache
 def _texts() -> Texts:
     """Load the catalog on first use, because most commands never send a notification."""
-    return catalogue(Path(__file__).parent / "locale" / "notices.po")
+    return load_catalog(Path(__file__).parent / "locale" / "notices.po")
 
 
-def write_trial(at: datetime, lang: Lang) -> Notice:
+def render_test_notification(at: datetime, lang: Lang) -> Notification:
     """Render the test notification."""
     texts = _texts()[lang]
-    return Notice(
+    return Notification(
         code="MM-NTF-TRIAL", group="trial", title=texts["trial_title"], body=texts["trial_body"], at=at
     )
 
 
-def write_notice(
+def render_notification(
     text: str,
     group: str,
     event: Event,
@@ -40,7 +40,7 @@ def write_notice(
     lang: Lang,
     count: int = 1,
     titles: Titles = MappingProxyType({}),
-) -> Notice:
+) -> Notification:
     """Render the notification for `event` from the catalog entries `<text>_title` and `<text>_body`.
 
     The incident started at `event.at`. For a recovery notification, `at` is the time when it ended.
@@ -56,9 +56,11 @@ def write_notice(
         "place": f"{system_name(event.system, lang)}: " if event.system else "",
         "why": reason.text(lang),
         "advice": reason.advice(lang),
-        "since": moment(event.at, lang),
-        "until": moment(at, lang),
+        "since": format_moment(event.at, lang),
+        "until": format_moment(at, lang),
         "length": duration((at - event.at).total_seconds(), lang),
     }
     title, body = (texts[f"{text}_{part}"].format(**values) for part in ("title", "body"))
-    return Notice(code=f"MM-NTF-{text.upper()}", group=group, title=f"medmost: {title}", body=body, at=at)
+    return Notification(
+        code=f"MM-NTF-{text.upper()}", group=group, title=f"medmost: {title}", body=body, at=at
+    )

@@ -24,20 +24,20 @@ from medmost.features.notifications.schemas import (
     SendTestNotices,
     ShowRules,
 )
-from medmost.features.schedule.views import window_in_words, window_typed
+from medmost.features.schedule.views import format_window, parse_window_input
 from medmost.operations.base import Request
-from medmost.web.guards import Asked, page_language
+from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
-TEXTS: Final = ("name", "after", "least", *CONTACT_METHODS)
-MANY: Final = ("urls", "duty")
+TEXT_FIELDS: Final = ("name", "after", "least", *CONTACT_METHODS)
+MULTILINE_FIELDS: Final = ("urls", "duty")
 """Contact form fields that contain one entry per line."""
 
 
 async def _render_page(
-    request: Asked,
+    request: WebRequest,
     ports: ConsolePorts,
     *,
     trial: Any = None,
@@ -49,7 +49,7 @@ async def _render_page(
     If a form was rejected, `entered` contains its values, and its operation name under the key `form`.
     """
     incidents, rules = await ports.run(ListTroubles()), await ports.run(ShowRules())
-    return screen(
+    return render_screen(
         request,
         "notices.html",
         troubles=incidents,
@@ -59,13 +59,13 @@ async def _render_page(
         trial=trial,
         trouble=error,
         entered=entered,
-        window=window_in_words,
+        window=format_window,
         wrong=getattr(error, "field", None),
     )
 
 
 @get("/notices", include_in_schema=False, opt=STATE)
-async def notices(request: Asked, ports: Ports) -> Response[str]:
+async def notices(request: WebRequest, ports: Ports) -> Response[str]:
     return await _render_page(request, ports)
 
 
@@ -77,25 +77,26 @@ async def acknowledge(ports: Ports) -> Redirect:
 
 
 @post("/notices/test", include_in_schema=False, opt=NOTICES, status_code=200)
-async def test(request: Asked, ports: Ports) -> Response[str]:
+async def test(request: WebRequest, ports: Ports) -> Response[str]:
     """Send a test notification to every address and display the results."""
     return await _render_page(request, ports, trial=await ports.run(SendTestNotices()))
 
 
 @post("/notices/contacts", include_in_schema=False, opt=NOTICES | {"grave": True}, status_code=200)
-async def contact(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def contact(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Create, update or delete a contact."""
     form = await request.form()
     lines = {
-        name: [line.strip() for line in str(form.get(name, "")).split("\n") if line.strip()] for name in MANY
+        name: [line.strip() for line in str(form.get(name, "")).split("\n") if line.strip()]
+        for name in MULTILINE_FIELDS
     }
-    entered: dict[str, Any] = {name: str(form.get(name, "")).strip() for name in TEXTS}
+    entered: dict[str, Any] = {name: str(form.get(name, "")).strip() for name in TEXT_FIELDS}
     entered |= {
         name: [str(value) for value in form.getall(name, [])] for name in ("events", "kinds", "systems")
     }
     entered |= {
         "urls": lines["urls"],
-        "duty": [window_typed(line, page_language(request)) for line in lines["duty"]],
+        "duty": [parse_window_input(line, page_language(request)) for line in lines["duty"]],
     }
     if form.get("act") == "remove":
         return await _submit(request, ports, RemoveContact(entered["name"]), entered)
@@ -103,7 +104,7 @@ async def contact(request: Asked, ports: Ports) -> Response[str] | Redirect:
 
 
 @post("/notices/silence", include_in_schema=False, opt=NOTICES, status_code=200)
-async def silence(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def silence(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Create or end a silence."""
     form = await request.form()
     entered: dict[str, Any] = {
@@ -117,7 +118,7 @@ async def silence(request: Asked, ports: Ports) -> Response[str] | Redirect:
 
 
 async def _submit(
-    request: Asked, ports: ConsolePorts, operation: Request[Any], entered: dict[str, Any]
+    request: WebRequest, ports: ConsolePorts, operation: Request[Any], entered: dict[str, Any]
 ) -> Response[str] | Redirect:
     """Run the operation and redirect, or render the page again with the error if it fails."""
     try:

@@ -11,28 +11,30 @@ from rich.table import Table
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.features.pairs.schemas import ListPairs, ReleasePair, ShowPairs
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, kind_label, table, words
+from medmost.terminal.formatting import at, kind_label, table, translations
 from medmost.terminal.options import Clinic, Config, Json, Kind
-from medmost.terminal.output import lang, out, say, tell
+from medmost.terminal.output import lang, localized, out, print_localized
 
-MOST_CARDS: Final = 3
+MAX_CARDS: Final = 3
 """The maximum number of records that are printed in full. More are printed as a summary table."""
 
 
-def waiting_pairs(rows: list[dict[str, Any]]) -> None:
+def print_review_list(rows: list[dict[str, Any]]) -> None:
     """Print the records that need review, with their invalid fields."""
     if not rows:
-        tell("Ничто не ждёт решения", "Nothing waits for a decision")
+        print_localized("Ничто не ждёт решения", "Nothing waits for a decision")
         return
-    out.print(found_pairs(rows))
+    out.print(pairs_table(rows))
     ru = "Подробно: medmost pairs show НОМЕР; проверить ещё раз: medmost pairs release --pair НОМЕР"
-    tell(ru, "More: medmost pairs show NUMBER; to check it again: medmost pairs release --pair NUMBER")
+    print_localized(
+        ru, "More: medmost pairs show NUMBER; to check it again: medmost pairs release --pair NUMBER"
+    )
 
 
-def found_pairs(rows: list[dict[str, Any]]) -> Table:
+def pairs_table(rows: list[dict[str, Any]]) -> Table:
     """Return a table of records and their states."""
-    labels = words()
-    pair_table = table(say("номер", "number"), labels["kind"], labels["record"], labels["state"])
+    labels = translations()
+    pair_table = table(localized("номер", "number"), labels["kind"], labels["record"], labels["state"])
     for row in rows:
         fields = ", ".join(problem["title"][lang()] for problem in row["problems"])
         state = labels.get(f"state_{row['state']}", row["state"])
@@ -51,12 +53,14 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
     Field titles and code labels are taken from the mapping.
     """
     from medmost.i18n.field_errors import unfit_reason, unfit_value
-    from medmost.i18n.formatting import found_in, in_words
+    from medmost.i18n.formatting import format_value, found_in
 
-    labels = words()
-    if len(cards) > MOST_CARDS:
+    labels = translations()
+    if len(cards) > MAX_CARDS:
         out.print(_summary_table(cards))
-        tell("Подробно об одной: medmost pairs show НОМЕР", "More of one: medmost pairs show NUMBER")
+        print_localized(
+            "Подробно об одной: medmost pairs show НОМЕР", "More of one: medmost pairs show NUMBER"
+        )
         return
 
     def title(card: dict[str, Any], field: str) -> str:
@@ -72,11 +76,14 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
         for side, names in SYSTEM_NAMES.items():
             side_state = card["sides"][side]
             version = (
-                say(f"версия {side_state['version']}", f"version {side_state['version']}")
+                localized(f"версия {side_state['version']}", f"version {side_state['version']}")
                 if side_state["ref"]
                 else "–"
             )
-            out.print(f"  {say(*names)}: {side_state['ref'] or say('нет записи', 'no record')}, {version}")
+            out.print(
+                f"  {localized(*names)}: "
+                f"{side_state['ref'] or localized('нет записи', 'no record')}, {version}"
+            )
             for problem in (problem for problem in card["unfit"] if problem["side"] == side):
                 reason = unfit_reason(problem["reason"], problem["allowed"], lang())
                 value_text = unfit_value(problem.get("value")) or found_in(problem["value_class"], lang())
@@ -84,20 +91,26 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
                 out.print(f"    {problem['title'][lang()]}: {reason}{suffix}", style="red")
             for name, value in (side_state.get("now") or {}).items():
                 out.print(
-                    f"    {title(card, name)}: {in_words(value, card['codes'].get(name, {}), lang()) or '–'}"
+                    f"    {title(card, name)}: "
+                    f"{format_value(value, card['codes'].get(name, {}), lang()) or '–'}"
                 )
         for row in card["history"]:
-            when, channel = in_words(row["at"], {}, lang()), labels[f"sent_by_{row['channel'] or 'nobody'}"]
+            when, channel = (
+                format_value(row["at"], {}, lang()),
+                labels[f"sent_by_{row['channel'] or 'nobody'}"],
+            )
             out.print(f"  {row['status']}, {when}: {channel}")
         for delivery in card["deliveries"]:
             reason = f": {delivery['why'][lang()]}" if delivery["reason"] else ""
-            next_at = say(f"следующая попытка {at(delivery['next'])}", f"next try {at(delivery['next'])}")
-            out.print(f"  → {say(*SYSTEM_NAMES[delivery['side']])}{reason}; {next_at}")
+            next_at = localized(
+                f"следующая попытка {at(delivery['next'])}", f"next try {at(delivery['next'])}"
+            )
+            out.print(f"  → {localized(*SYSTEM_NAMES[delivery['side']])}{reason}; {next_at}")
         for field in card["conflicts"]:
             name = title(card, field)
-            tell(f"  противоречие: {name}", f"  conflict: {name}", style="yellow")
+            print_localized(f"  противоречие: {name}", f"  conflict: {name}", style="yellow")
         entry_count = len(card["story"])
-        tell(
+        print_localized(
             f"  событий в журнале: {entry_count} (--json)",
             f"  entries in the journal: {entry_count} (--json)",
         )
@@ -105,8 +118,8 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
 
 def _summary_table(cards: list[dict[str, Any]]) -> Table:
     """Return a table with one row per record."""
-    labels = words()
-    pair_table = table(say("номер", "number"), labels["kind"], labels["record"], labels["state"])
+    labels = translations()
+    pair_table = table(localized("номер", "number"), labels["kind"], labels["record"], labels["state"])
     for card in cards:
         state = labels.get(f"state_{card['state']}", card["state"])
         pair_table.add_row(str(card["pair"]), card["kind_title"][lang()], card["key"] or "–", state)
@@ -147,7 +160,7 @@ def pairs_list(
 ) -> None:
     """Записи, которые требуют решения: дубли, карантин, отказы, непрочитанные. Код 1, если есть."""
     request = ListPairs(kind=kind, state=state, limit=limit, clinic=clinic)
-    ask(config, request, json, at_terminal=waiting_pairs)
+    ask(config, request, json, at_terminal=print_review_list)
 
 
 @pairs_app.command("release")
@@ -160,5 +173,7 @@ def pairs_release(
 ) -> None:
     """Снять задержку с записи (дубль, другой пациент), когда причина устранена."""
     if pair is None and (kind is None or key is None):
-        raise typer.BadParameter(say("нужны ТИП и КЛЮЧ или --pair", "KIND and KEY, or --pair, are needed"))
+        raise typer.BadParameter(
+            localized("нужны ТИП и КЛЮЧ или --pair", "KIND and KEY, or --pair, are needed")
+        )
     act(config, ReleasePair(kind=kind, key=key, pair=pair), json)

@@ -11,7 +11,7 @@ from medmost.app import App
 from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Problem, Side
 from medmost.domain.states import PairState
-from medmost.features.common.service import field_title, known_kinds, masked_key
+from medmost.features.common.service import field_title, masked_key, resolve_kinds
 from medmost.features.pairs.schemas import ListCauses, ProposedChange, UnreadCause, UnreadRecord
 from medmost.mapping.amendments import Amendment
 from medmost.mapping.compiler import KindMapping
@@ -23,16 +23,16 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.mapping_amendments import amendments
 
-MOST_READ: Final = 5000
+MAX_RECORDS_READ: Final = 5000
 """The maximum number of records to examine, oldest first."""
-MOST_REFS: Final = 200
-MOST_SHOWN: Final = 5
+MAX_REFS: Final = 200
+MAX_EXAMPLES: Final = 5
 _ROW_FIELD: Final = re.compile(r"(\w+)\[(\d+)\]\.(\w+)")
 
 
 async def list_causes(app: App, request: ListCauses) -> list[UnreadCause]:
     """Return the causes of validation failures with their records, most frequent first."""
-    kinds = known_kinds(app, request.kind or None)
+    kinds = resolve_kinds(app, request.kind or None)
 
     def read(tx: Transaction) -> list[UnreadCause]:
         renamed_fields = {
@@ -41,7 +41,7 @@ async def list_causes(app: App, request: ListCauses) -> list[UnreadCause]:
             if change.what == "renamed"
         }
         causes: dict[tuple[str, ...], UnreadCause] = {}
-        ids = pairs.ids_in_states(tx, kinds, [PairState.INVALID], MOST_READ, 0)
+        ids = pairs.ids_in_states(tx, kinds, [PairState.INVALID], MAX_RECORDS_READ, 0)
         for start in range(0, len(ids), pairs.READ_BATCH_SIZE):
             batch = pairs.by_ids(tx, app.context.cipher, ids[start : start + pairs.READ_BATCH_SIZE])
             for row in batch.values():
@@ -96,9 +96,9 @@ def _add_to_cause(
         ),
     )
     cause.count += 1
-    if state.ref and len(cause.refs) < MOST_REFS:
+    if state.ref and len(cause.refs) < MAX_REFS:
         cause.refs.append(state.ref)
-    if len(cause.rows) < MOST_SHOWN:
+    if len(cause.rows) < MAX_EXAMPLES:
         value = remote_value if include_values else UNSET
         cause.rows.append(
             UnreadRecord(pair=row.pair.id, ref=state.ref, key=masked_key(app, row), value=value)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Any, Final
 
 from medmost.app import App
-from medmost.features.common.service import code_words, known_fields
+from medmost.features.common.service import available_fields, coded_value_labels
 from medmost.features.pairs.schemas import NamePairs, RecordName
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.policy_changes import POLICY
 
-ABOUT: Final = {
+SUMMARY_FIELDS: Final = {
     "visit": ("speciality_name", "starts_at"),
     "result": ("title", "taken_at"),
     "vaccination": ("infection", "date"),
@@ -52,15 +52,15 @@ def _patient_names(tx: Transaction, app: App, rows: list[PairRow]) -> dict[int, 
 
 
 def _short_name(app: App, policy: PairRow) -> str:
-    fields = known_fields(app, policy)
+    fields = available_fields(app, policy)
     initials = [f"{str(fields[name])[0]}." for name in ("first_name", "patronymic") if fields.get(name)]
     return " ".join([str(fields.get("last_name") or ""), *initials]).strip()
 
 
 def _summary(app: App, row: PairRow) -> list[str]:
-    fields, code_labels = known_fields(app, row), code_words(app, row.pair.kind)
+    fields, code_labels = available_fields(app, row), coded_value_labels(app, row.pair.kind)
 
     def text(name: str) -> Any:
         return code_labels.get(name, {}).get(str(fields[name]), fields[name])
 
-    return [str(text(name)) for name in ABOUT.get(row.pair.kind, ()) if fields.get(name)]
+    return [str(text(name)) for name in SUMMARY_FIELDS.get(row.pair.kind, ()) if fields.get(name)]

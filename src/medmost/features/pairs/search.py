@@ -23,7 +23,7 @@ _PAIR_ID: Final = re.compile(r"(?:№ *)?([0-9]{1,18})(?::(?:gosuslugi|emias))?"
 """Matches a pair ID as displayed in lists, or a delivery ID."""
 
 
-def ids_named(tx: Transaction, app: App, name: str) -> list[int]:
+def find_pair_ids(tx: Transaction, app: App, name: str) -> list[int]:
     """Return the IDs of the pairs that `name` identifies.
 
     A current or previous policy number or a SNILS matches all records of the patient. A pair ID, an ID in
@@ -48,7 +48,7 @@ def ids_named(tx: Transaction, app: App, name: str) -> list[int]:
     patient_indexes = (
         {patient_index(app.context.cipher, policy or "")}
         if snils is None
-        else people_with_snils(tx, app, snils)
+        else patients_with_snils(tx, app, snils)
     )
     ids: list[int] = []
     for index in sorted({alias for patient in patient_indexes for alias in patients.group(tx, patient)}):
@@ -56,7 +56,7 @@ def ids_named(tx: Transaction, app: App, name: str) -> list[int]:
     return ids
 
 
-def people_with_snils(tx: Transaction, app: App, snils: str) -> set[bytes]:
+def patients_with_snils(tx: Transaction, app: App, snils: str) -> set[bytes]:
     """Return the indexes of the patients whose records currently contain this SNILS."""
     candidates = pairs.by_ids(
         tx, app.context.cipher, patients.with_snils(tx, app.context.cipher, snils)

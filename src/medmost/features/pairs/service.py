@@ -22,16 +22,16 @@ from medmost.domain.record import BOTH, Pair, Side, SideState
 from medmost.domain.states import Hold, PairState, Presence
 from medmost.domain.wait_reasons import explain
 from medmost.features.assignments import store as assignments
-from medmost.features.assignments.service import check_free
+from medmost.features.assignments.service import check_not_assigned_to_other
 from medmost.features.common.service import (
-    code_words,
+    build_record_filter,
+    coded_value_labels,
     deliver,
     field_title,
     kind_title,
-    known_kinds,
     masked_key,
-    narrowing,
-    typed_key,
+    parse_record_key,
+    resolve_kinds,
 )
 from medmost.features.pairs.invalid_records import wire_value
 from medmost.features.pairs.schemas import (
@@ -54,7 +54,7 @@ from medmost.features.pairs.schemas import (
     ShowPairs,
     UnfitField,
 )
-from medmost.features.pairs.search import ids_named
+from medmost.features.pairs.search import find_pair_ids
 from medmost.store.channels import policy_checks
 from medmost.store.history import journal
 from medmost.store.records import deliveries, pairs
@@ -67,9 +67,9 @@ from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.channels import EXCHANGE
-from medmost.systems.http.limits import calling_for
+from medmost.systems.http.limits import request_purpose
 
-MOST_LISTED = 200
+DEFAULT_PAGE_SIZE = 200
 
 
 async def release_pair(app: App, request: ReleasePair) -> Released:
@@ -94,7 +94,7 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
                 "MM-CLI-NOTHELD", "Среди пар с этим ключом нет задержанных", "no pair with this key is held"
             )
         for row in held:
-            check_free(tx, app, row.pair.id, request)
+            check_not_assigned_to_other(tx, app, row.pair.id, request)
         _reject_duplicates(rows)
         work.preload(kind.name, observations)
         for row in held:
@@ -116,12 +116,12 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
 
 async def list_pairs(app: App, request: ListPairs) -> list[Line]:
     """Return the pairs in the requested state. By default, return the pairs that need review."""
-    kinds = known_kinds(app, request.kind or None)
+    kinds = resolve_kinds(app, request.kind or None)
     states = [request.state] if request.state else list(FOR_A_PERSON)
-    record_filter = narrowing(app, request.clinic, request.assigned_to)
+    record_filter = build_record_filter(app, request.clinic, request.assigned_to)
 
     def read(tx: Transaction) -> list[Line]:
-        limit, after = request.limit or MOST_LISTED, request.after or 0
+        limit, after = request.limit or DEFAULT_PAGE_SIZE, request.after or 0
         if request.state == INSURANCE:
             ids = policy_checks.differing(tx, after, limit) if POLICY in kinds else []
         else:
@@ -166,11 +166,11 @@ async def find_pairs(app: App, request: FindPairs) -> list[Line]:
     """Return all records of a patient, or a single record by its identifier.
 
     Raises:
-        Fatal: See `ids_named`.
+        Fatal: See `find_pair_ids`.
     """
 
     def read(tx: Transaction) -> list[Line]:
-        ids = ids_named(tx, app, request.policy_number)
+        ids = find_pair_ids(tx, app, request.policy_number)
         return [pair_line(app, row) for row in pairs.by_ids(tx, app.context.cipher, ids).values()]
 
     return await app.database.read(read)
@@ -185,7 +185,7 @@ async def show_pairs(app: App, request: ShowPairs) -> list[PairCard]:
     if request.key:
         _, ids = await _resolve_pairs(app, request)
     else:
-        ids = await app.database.read(lambda tx: ids_named(tx, app, request.kind))
+        ids = await app.database.read(lambda tx: find_pair_ids(tx, app, request.kind))
 
     def read(tx: Transaction) -> list[PairCard]:
         rows = pairs.by_ids(tx, app.context.cipher, ids).values()
@@ -221,7 +221,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         fields=fields,
         unfit=pair_line(app, row, include_values).problems,
         titles={field: field_title(app, kind_name, field) for field in fields},
-        codes=code_words(app, kind_name),
+        codes=coded_value_labels(app, kind_name),
         open={conflict.field: conflict.id for conflict in conflicts if conflict is not None},
         insurance=_insurance(tx, row),
     )
@@ -250,7 +250,7 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
         "would_do": {side.value: (plan.op, sorted(plan.fields)) for side, plan in merged.writes.items()},
         "conflicts": sorted(merged.conflicts),
         "deliveries": [_delivery(delivery) for delivery in deliveries.of_pairs(tx, [row.pair.id]).values()],
-        "story": [orjson.loads(entry) for entry in journal.story(tx, row.pair.id)],
+        "story": [orjson.loads(entry) for entry in journal.pair_history(tx, row.pair.id)],
         "history": _history(row.pair, app.context.kind(row.pair.kind)) if include_values else [],
     }
 
@@ -306,8 +306,8 @@ async def _resolve_pairs(app: App, request: ReleasePair | ShowPairs) -> tuple[Ki
         id_ = request.pair
         row = await app.database.read(lambda tx: _get_pair(tx, app, id_))
         return app.context.kind(row.pair.kind), [id_]
-    kind = app.context.kind(known_kinds(app, request.kind or "")[0])
-    key = typed_key(kind, request.key or "")
+    kind = app.context.kind(resolve_kinds(app, request.kind or "")[0])
+    key = parse_record_key(kind, request.key or "")
 
     def read(tx: Transaction) -> list[int]:
         index = app.context.cipher.blind(f"key {kind.name}", key)
@@ -336,7 +336,7 @@ async def _fetch_held_records(app: App, kind: str, ids: list[int]) -> list[Mappe
 
     observations = []
     for side, ref, vouched in await app.database.read(refs):
-        with calling_for("interactive"):  # a user is waiting for the result
+        with request_purpose("interactive"):  # a user is waiting for the result
             record = await app.systems[side].read(kind, ref)
         if record is not None and record.ref == ref:
             observations.append(structs.replace(app.context.map_observation(record), vouched=vouched))

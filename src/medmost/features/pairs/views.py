@@ -10,8 +10,8 @@ from msgspec import UNSET
 
 from medmost.auth.roles import RECORDS, WORK, Right
 from medmost.domain.errors import MedmostError
-from medmost.features.common.views import assignments_of, kinds_of, mark_of, record_names
-from medmost.features.conflicts.views import fields_of
+from medmost.features.common.views import assignments_of, fingerprint_of, kinds_of, record_names
+from medmost.features.conflicts.views import field_comparisons
 from medmost.features.links.schemas import FollowLink
 from medmost.features.pairs.schemas import (
     INSURANCE,
@@ -23,53 +23,55 @@ from medmost.features.pairs.schemas import (
     ShowCard,
     UnreadCause,
 )
-from medmost.i18n.formatting import as_text, in_words
-from medmost.i18n.journal_entries import story_of
+from medmost.i18n.formatting import as_text, format_value
+from medmost.i18n.journal_entries import record_history
 from medmost.i18n.names import Lang, system_name
 from medmost.i18n.texts import TEXTS
-from medmost.web.filters import as_request, choice_of
-from medmost.web.guards import Asked, page_language
-from medmost.web.params import Id, Ports, asker
+from medmost.web.filters import parse_filters, to_operation_fields
+from medmost.web.guards import WebRequest, page_language
+from medmost.web.params import Id, Ports, current_user
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 WAITING: Final = ("quarantined", "ambiguous", "refused", "invalid", INSURANCE, "foreign")
-SIZE: Final = 50
-MOST_CAUSES: Final = 8
-REFS_NAMED: Final = 50
-LONGEST_VALUE: Final = 100
+PAGE_SIZE: Final = 50
+MAX_CAUSES: Final = 8
+MAX_REFS_IN_MESSAGE: Final = 50
+MAX_VALUE_LENGTH: Final = 100
 
 
 @get("/waiting", include_in_schema=False, opt=RECORDS)
-async def waiting(request: Asked, ports: Ports) -> Response[str]:
+async def waiting(request: WebRequest, ports: Ports) -> Response[str]:
     """List the records that are held for review, optionally filtered by the reason."""
-    query, change_marker = choice_of(request, "clinic", "whose"), await mark_of(ports, "waiting")
+    query, change_marker = parse_filters(request, "clinic", "whose"), await fingerprint_of(ports, "waiting")
     if query.get("state") not in WAITING:
         query.pop("state", None)
-    values = asker(request).may(Right.VALUES)
-    rows = await ports.run(ListPairs(**as_request(request, query), limit=SIZE + 1, values=values))
-    next_cursor = rows[SIZE - 1].pair if len(rows) > SIZE else None
+    values = current_user(request).may(Right.VALUES)
+    rows = await ports.run(
+        ListPairs(**to_operation_fields(request, query), limit=PAGE_SIZE + 1, values=values)
+    )
+    next_cursor = rows[PAGE_SIZE - 1].pair if len(rows) > PAGE_SIZE else None
     causes = await _causes(request, ports, query) if query.get("state") == "invalid" else []
-    return screen(
+    return render_screen(
         request,
         "waiting.html",
-        rows=rows[:SIZE],
+        rows=rows[:PAGE_SIZE],
         more=next_cursor,
         asked=query,
         kinds=await kinds_of(ports),
         states=WAITING,
         causes=causes,
-        most_causes=MOST_CAUSES,
-        names=await record_names(request, ports, [row.pair for row in rows[:SIZE]]),
+        most_causes=MAX_CAUSES,
+        names=await record_names(request, ports, [row.pair for row in rows[:PAGE_SIZE]]),
         mark=change_marker,
         hands=await assignments_of(ports),
         clinics=await ports.run(ListClinics()),
     )
 
 
-async def _causes(request: Asked, ports: ConsolePorts, query: dict[str, Any]) -> list[dict[str, Any]]:
+async def _causes(request: WebRequest, ports: ConsolePorts, query: dict[str, Any]) -> list[dict[str, Any]]:
     """Return the template context for each cause of invalid records, including a message for the clinic."""
-    user, lang = asker(request), page_language(request)
+    user, lang = current_user(request), page_language(request)
     causes = await ports.run(ListCauses(query.get("kind"), values=user.may(Right.VALUES)))
     names = await record_names(request, ports, [row.pair for cause in causes for row in cause.rows])
     return [
@@ -77,7 +79,9 @@ async def _causes(request: Asked, ports: ConsolePorts, query: dict[str, Any]) ->
             "one": cause,
             "names": names,
             "text": clinic_message(cause, lang),
-            "came": ["" if row.value is UNSET else as_text(row.value)[:LONGEST_VALUE] for row in cause.rows],
+            "came": [
+                "" if row.value is UNSET else as_text(row.value)[:MAX_VALUE_LENGTH] for row in cause.rows
+            ],
         }
         for cause in causes
     ]
@@ -87,7 +91,7 @@ def clinic_message(cause: UnreadCause, lang: Lang) -> str:
     """Return a message for the clinic that maintains these records. It uses the remote system's IDs."""
     texts = TEXTS[lang]
     reason = texts[f"clinic_{cause.reason}"] if f"clinic_{cause.reason}" in texts else texts["clinic_format"]
-    refs = cause.refs[:REFS_NAMED]
+    refs = cause.refs[:MAX_REFS_IN_MESSAGE]
     omitted_count = cause.count - len(refs)
     return texts["clinic_message"].format(
         system=system_name(cause.side, lang),
@@ -98,19 +102,19 @@ def clinic_message(cause: UnreadCause, lang: Lang) -> str:
 
 
 @get("/pairs/{pair:int}", include_in_schema=False, opt=RECORDS)
-async def card(request: Asked, ports: Ports, pair: Id) -> Response[str]:
-    values, lang = asker(request).may(Right.VALUES), page_language(request)
-    change_marker = await mark_of(ports, "record", pair)
+async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
+    values, lang = current_user(request).may(Right.VALUES), page_language(request)
+    change_marker = await fingerprint_of(ports, "record", pair)
     details = await ports.run(ShowCard(pair, values))
-    history = story_of(
+    history = record_history(
         details.story, pair, lang, lambda _, name: details.titles.get(name, {}).get(lang, name)
     )
-    statuses = [(row.status, in_words(row.at, {}, lang), row.channel) for row in details.history]
-    return screen(
+    statuses = [(row.status, format_value(row.at, {}, lang), row.channel) for row in details.history]
+    return render_screen(
         request,
         "card.html",
         one=details,
-        rows=fields_of(details, lang) if values else [],
+        rows=field_comparisons(details, lang) if values else [],
         values=values,
         statuses=statuses,
         names=await record_names(request, ports, [pair]),
@@ -129,7 +133,7 @@ async def release(ports: Ports, pair: Id) -> Redirect:
 
 
 @post("/pairs/{pair:int}/follow", include_in_schema=False, opt=WORK, status_code=303)
-async def follow(request: Asked, ports: Ports, pair: Id) -> Redirect:
+async def follow(request: WebRequest, ports: Ports, pair: Id) -> Redirect:
     """Record whether the policy belongs to the linked patient. If it does, the link is moved to it."""
     same = (await request.form()).get("answer") == "same"
     await ports.run(FollowLink(pair, same))
@@ -137,17 +141,17 @@ async def follow(request: Asked, ports: Ports, pair: Id) -> Redirect:
 
 
 @get("/search", include_in_schema=False, opt=RECORDS)
-async def search_page(request: Asked) -> Response[str]:
-    return screen(request, "search.html", rows=None, entered="")
+async def search_page(request: WebRequest) -> Response[str]:
+    return render_screen(request, "search.html", rows=None, entered="")
 
 
 @post("/search", include_in_schema=False, opt=RECORDS, status_code=200)
-async def search(request: Asked, ports: Ports) -> Response[str]:
+async def search(request: WebRequest, ports: Ports) -> Response[str]:
     """Search by policy number. The number is sent in the request body, so it never appears in a URL."""
     text = str((await request.form()).get("text", ""))
     try:
         rows = await ports.run(FindPairs(text))
     except MedmostError as error:
-        return screen(request, "search.html", rows=None, trouble=error, entered=text)
+        return render_screen(request, "search.html", rows=None, trouble=error, entered=text)
     names = await record_names(request, ports, [row.pair for row in rows])
-    return screen(request, "search.html", rows=rows, entered=text, names=names)
+    return render_screen(request, "search.html", rows=rows, entered=text, names=names)

@@ -26,10 +26,10 @@ from medmost.features.runs.schemas import (
 )
 from medmost.operations.base import Short
 from medmost.web.csv_export import XLSX
-from medmost.web.filters import PLACES
-from medmost.web.guards import Asked
-from medmost.web.params import Id, Ports, asker
-from medmost.web.responses import PROBLEMS, described
+from medmost.web.filters import MAX_DIGITS
+from medmost.web.guards import WebRequest
+from medmost.web.params import Id, Ports, current_user
+from medmost.web.responses import PROBLEMS, route_options
 
 What = Annotated[str, PathParameter(pattern="^(audit|plan|migration)s$")]
 """The type of run: audits, plans (migration dry runs) or migrations."""
@@ -51,30 +51,30 @@ class RunWish(Struct, forbid_unknown_fields=True, kw_only=True):
     repair: bool = False
 
 
-@get("/api/v1/runs/{what:str}", **described(ListRuns, "runs"))
-async def listed(request: Asked, ports: Ports, what: What) -> list[Run]:
+@get("/api/v1/runs/{what:str}", **route_options(ListRuns, "runs"))
+async def listed(request: WebRequest, ports: Ports, what: What) -> list[Run]:
     query = {name: request.query_params.get(name, "") for name in _PAGE_PARAMS}
     page = {
         name: int(text)
         for name, text in query.items()
-        if text.isascii() and text.isdigit() and len(text) < PLACES
+        if text.isascii() and text.isdigit() and len(text) < MAX_DIGITS
     }
     return await ports.run(ListRuns(what[:-1], **page))
 
 
-@get("/api/v1/runs/{what:str}/{id_:int}", **described(ShowRun, "runs"))
+@get("/api/v1/runs/{what:str}/{id_:int}", **route_options(ShowRun, "runs"))
 async def shown(ports: Ports, what: What, id_: Id) -> ReportedRun:
     return await ports.run(ShowRun(what[:-1], id_))
 
 
-@get("/api/v1/runs/{what:str}/{id_:int}/findings/{number:int}", **described(ShowFindingValues, "runs"))
+@get("/api/v1/runs/{what:str}/{id_:int}/findings/{number:int}", **route_options(ShowFindingValues, "runs"))
 async def finding(ports: Ports, what: What, id_: Id, number: Id) -> list[FieldValues]:
     return await ports.run(ShowFindingValues(what[:-1], id_, number))
 
 
-@post("/api/v1/runs/{what:str}", status_code=202, **described(AskRun, "runs"))
-async def ask(request: Asked, ports: Ports, what: What, data: JSONBody[RunWish]) -> dict[str, int]:
-    if not asker(request).may(Right.SETTINGS if what == "migrations" else Right.WORK):
+@post("/api/v1/runs/{what:str}", status_code=202, **route_options(AskRun, "runs"))
+async def ask(request: WebRequest, ports: Ports, what: What, data: JSONBody[RunWish]) -> dict[str, int]:
+    if not current_user(request).may(Right.SETTINGS if what == "migrations" else Right.WORK):
         raise PermissionDeniedException
     return await ports.run(AskRun(what=what[:-1], **structs.asdict(data)))
 
@@ -89,7 +89,7 @@ class ReportWish(Struct, forbid_unknown_fields=True, kw_only=True):
 @post(
     "/api/v1/runs/{what:str}/{id_:int}/report",
     status_code=200,
-    **described(MakeReport, "runs") | {"responses": FILE | PROBLEMS},
+    **route_options(MakeReport, "runs") | {"responses": FILE | PROBLEMS},
 )
 async def report(ports: Ports, what: What, id_: Id, data: JSONBody[ReportWish]) -> Response[bytes]:
     file = await ports.run(MakeReport(what=what[:-1], id=id_, format=data.format, lang=data.lang))
@@ -97,6 +97,6 @@ async def report(ports: Ports, what: What, id_: Id, data: JSONBody[ReportWish]) 
     return Response(file.content, media_type=XLSX if data.format == "xlsx" else HTML, headers=headers)
 
 
-@post("/api/v1/runs/{what:str}/{id_:int}/sign", status_code=200, **described(SignRun, "runs"))
+@post("/api/v1/runs/{what:str}/{id_:int}/sign", status_code=200, **route_options(SignRun, "runs"))
 async def sign(ports: Ports, what: What, id_: Id) -> SignedRun:
     return await ports.run(SignRun(what[:-1], id_))

@@ -8,19 +8,19 @@ import typer
 
 from medmost.features.runs.schemas import ListRuns, ShowRun, SignRun
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, counted, table, words
+from medmost.terminal.formatting import at, format_counts, table, translations
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import out, say, tell
+from medmost.terminal.output import localized, out, print_localized
 
 app = typer.Typer()
 
 
-What = Annotated[str, typer.Argument(help="audit, plan или migration")]
+RunTypeArgument = Annotated[str, typer.Argument(help="audit, plan или migration")]
 
 
 @app.command("list")
 def list_(
-    what: What = "audit",
+    what: RunTypeArgument = "audit",
     config: Config = None,
     limit: Annotated[int, typer.Option(help="не больше стольких")] = 20,
     json: Json = False,
@@ -31,7 +31,10 @@ def list_(
 
 @app.command("show")
 def show(
-    what: What, id_: Annotated[int, typer.Argument(metavar="ID")], config: Config = None, json: Json = False
+    what: RunTypeArgument,
+    id_: Annotated[int, typer.Argument(metavar="ID")],
+    config: Config = None,
+    json: Json = False,
 ) -> None:
     """Один прогон с его отчётом."""
     ask(config, ShowRun(what=what, id=id_), json)
@@ -39,7 +42,7 @@ def show(
 
 @app.command("sign")
 def sign(
-    what: What,
+    what: RunTypeArgument,
     id_: Annotated[int, typer.Argument(metavar="ID")],
     config: Config = None,
     json: Json = False,
@@ -55,9 +58,9 @@ def _print_runs_plain(runs: list[dict[str, Any]]) -> None:
         done, total = sum(step[0] for step in steps), sum(step[1] for step in steps)
         eta = run["progress"]["eta_seconds"]
         remaining = (
-            "" if eta is None or run["state"] != "running" else say(f", ещё {eta} с", f", {eta} s left")
+            "" if eta is None or run["state"] != "running" else localized(f", ещё {eta} с", f", {eta} s left")
         )
-        stalled = say(" СТОИТ", " STANDS STILL") if run["stands_still"] else ""
+        stalled = localized(" СТОИТ", " STANDS STILL") if run["stands_still"] else ""
         summary = ", ".join(
             f"{name} {value}" for name, value in run["summary"].items() if isinstance(value, int)
         )
@@ -71,21 +74,23 @@ def _print_runs_plain(runs: list[dict[str, Any]]) -> None:
 def print_runs(rows: list[dict[str, Any]]) -> None:
     """Print a table of audits, plans or migrations, newest first."""
     if not rows:
-        tell("Ещё ни одной не было", "There was none yet")
+        print_localized("Ещё ни одной не было", "There was none yet")
         return
-    labels = words()
-    run_table = table(say("номер", "id"), say("начало", "begun"), labels["state"], labels["outcome"])
+    labels = translations()
+    run_table = table(
+        localized("номер", "id"), localized("начало", "begun"), labels["state"], labels["outcome"]
+    )
     for run in rows:
         state = labels.get(f"run_{run['state']}", run["state"])
         if run["stands_still"]:
             state += f", {labels['stands_still']}"
         counts = {name: value for name, value in run["summary"].items() if f"sum_{name}" in labels}
         eta = run["progress"]["eta_seconds"] if run["state"] == "running" else None
-        remaining = "" if eta is None else say(f"ещё {eta} с", f"{eta} s left")
+        remaining = "" if eta is None else localized(f"ещё {eta} с", f"{eta} s left")
         run_table.add_row(
             str(run["id"]),
             at(run["started_at"] or run["asked_at"]),
             state,
-            counted(counts, "sum_") or remaining,
+            format_counts(counts, "sum_") or remaining,
         )
     out.print(run_table)

@@ -21,16 +21,16 @@ from medmost.store import settings
 from medmost.store.history import events
 from medmost.store.transaction import Transaction
 
-BEAT_SECONDS = 2.0
-WATCH_SECONDS = 60.0
-PACE_SECONDS = 120.0
+HEARTBEAT_SECONDS = 2.0
+STALL_CHECK_SECONDS = 60.0
+SPEED_WINDOW_SECONDS = 120.0
 """The remaining time is estimated from the speed during this many recent seconds."""
 
 
-class Following:
+class RunTracker:
     """The progress tracker of a run. It can be called as a `Progress` callback.
 
-    `summary` and `report` are stored when the `following` block exits.
+    `summary` and `report` are stored when the `track_run` block exits.
     """
 
     def __init__(self, app: App, id_: int, progress: Progress) -> None:
@@ -50,7 +50,7 @@ class Following:
         now, done = self._app.context.clock.now(), sum(step[0] or 0 for step in self._steps.values())
         if not self._samples or self._samples[-1][1] != done:
             self._samples.append((now, done))
-        while len(self._samples) > 2 and now - self._samples[0][0] > PACE_SECONDS:
+        while len(self._samples) > 2 and now - self._samples[0][0] > SPEED_WINDOW_SECONDS:
             self._samples.popleft()
         elapsed, advanced = now - self._samples[0][0], done - self._samples[0][1]
         speed = advanced / elapsed if elapsed > 0 else 0.0
@@ -63,18 +63,25 @@ class Following:
         """Periodically store the progress if it has changed, until the task is canceled."""
         saved_steps: dict[str, list[int | None]] = {}
         while True:
-            await asyncio.sleep(BEAT_SECONDS)
+            await asyncio.sleep(HEARTBEAT_SECONDS)
             current = self.present()
             if current.steps != saved_steps:
                 saved_steps = current.steps
-                save = partial(runs.beat, id_=self.id, progress=current, at=self._app.context.clock.now())
+                save = partial(
+                    runs.save_progress, id_=self.id, progress=current, at=self._app.context.clock.now()
+                )
                 await self._app.database.write(save)
 
 
 @asynccontextmanager
-async def following(
-    app: App, what: runs.What, request: AuditNow | Migrate, progress: Progress, *, resumes: int | None = None
-) -> AsyncIterator[Following]:
+async def track_run(
+    app: App,
+    what: runs.RunType,
+    request: AuditNow | Migrate,
+    progress: Progress,
+    *,
+    resumes: int | None = None,
+) -> AsyncIterator[RunTracker]:
     """Track a run and store its result when the block exits.
 
     A `MedmostError` marks the run as failed. A new run is created unless `request.run` identifies a queued
@@ -85,13 +92,13 @@ async def following(
     if resumes is not None:
         await app.database.write(lambda tx: runs.resume(tx, resumes, now()))
     if id_ is None:
-        id_ = await app.database.write(lambda tx: runs.begin(tx, what, request.actor, options, now()))
-    run = Following(app, int(id_), progress)
+        id_ = await app.database.write(lambda tx: runs.start(tx, what, request.actor, options, now()))
+    run = RunTracker(app, int(id_), progress)
     heartbeat = asyncio.create_task(run.beat())
 
     async def finish(state: runs.State, summary: dict[str, Any]) -> None:
         def write(tx: Transaction) -> None:
-            runs.beat(tx, run.id, run.present(), now())
+            runs.save_progress(tx, run.id, run.present(), now())
             runs.end(tx, run.id, state, summary, run.report, now())
 
         heartbeat.cancel()
@@ -111,7 +118,7 @@ async def following(
 
 
 @asynccontextmanager
-async def leading(app: App, what: runs.What, request: AuditNow | Migrate) -> AsyncIterator[None]:
+async def hold_run_lease(app: App, what: runs.RunType, request: AuditNow | Migrate) -> AsyncIterator[None]:
     """Hold the lease for this type of run in a shared database, unless another process holds it.
 
     The block runs in either case. The process that acquires the lease marks the other running runs of this
@@ -124,7 +131,7 @@ async def leading(app: App, what: runs.What, request: AuditNow | Migrate) -> Asy
         yield
         return
     await app.database.write(
-        partial(runs.lose_others, what=what, but=request.run, at=app.context.clock.now())
+        partial(runs.mark_others_lost, what=what, but=request.run, at=app.context.clock.now())
     )
     stop, delivers = asyncio.Event(), what == "migration" and not app.engine.running
     renewal = asyncio.create_task(leaders.keep(stop, delivers=delivers))
@@ -136,7 +143,7 @@ async def leading(app: App, what: runs.What, request: AuditNow | Migrate) -> Asy
         await (leader if app.engine.running else leaders).give_up()
 
 
-def tell_of_standstill(tx: Transaction, now: float) -> None:
+def report_stall(tx: Transaction, now: float) -> None:
     """Send a notification if the latest migration has stalled, and resolve it when the stall ends."""
     latest = next(iter(runs.newest(tx, "migration", limit=1)), None)
     if latest is None:
@@ -148,7 +155,7 @@ def tell_of_standstill(tx: Transaction, now: float) -> None:
 
 
 @asynccontextmanager
-async def alarming(app: App) -> AsyncIterator[None]:
+async def send_notifications(app: App) -> AsyncIterator[None]:
     """Send notifications from this process while the block runs, if the engine is not running.
 
     This includes the notification that the migration itself has stalled.
@@ -160,9 +167,9 @@ async def alarming(app: App) -> AsyncIterator[None]:
 
     async def watch() -> None:
         while not stop.is_set():
-            await app.database.write(partial(tell_of_standstill, now=app.context.clock.now()))
+            await app.database.write(partial(report_stall, now=app.context.clock.now()))
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(stop.wait(), WATCH_SECONDS)
+                await asyncio.wait_for(stop.wait(), STALL_CHECK_SECONDS)
 
     tasks = [
         asyncio.create_task(watch()),

@@ -14,14 +14,14 @@ from medmost.config.settings import Audit
 from medmost.domain.errors import MedmostError
 from medmost.domain.values.maintenance_windows import parse
 from medmost.features.runs import store as runs
-from medmost.features.runs.progress import tell_of_standstill
+from medmost.features.runs.progress import report_stall
 from medmost.features.runs.schemas import AuditNow, Migrate
 from medmost.operations.progress import Operate, no_progress
-from medmost.store.transaction import Transaction, alone
+from medmost.store.transaction import Transaction, lock_exclusive
 
 log = structlog.get_logger()
-LOOK_SECONDS = 10.0
-APART = 12 * 3600.0
+CHECK_INTERVAL_SECONDS = 10.0
+MIN_AUDIT_INTERVAL_SECONDS = 12 * 3600.0
 """The minimum time between scheduled audits, and before an installation's first one, in seconds."""
 SCHEDULE = "schedule"
 
@@ -38,7 +38,7 @@ async def run_requested_jobs(app: App, operate: Operate, stop: asyncio.Event) ->
             request := await app.database.write(partial(_claim_next, now=app.context.clock.now()))
         ):
             current_task = asyncio.create_task(_execute(operate, request))
-        await app.bell.wait("runs", LOOK_SECONDS)
+        await app.bell.wait("runs", CHECK_INTERVAL_SECONDS)
     if current_task is not None:
         current_task.cancel()
         await asyncio.gather(current_task, return_exceptions=True)
@@ -47,14 +47,14 @@ async def run_requested_jobs(app: App, operate: Operate, stop: asyncio.Event) ->
 def _run_periodic_checks(tx: Transaction, app: App) -> None:
     now = app.context.clock.now()
     schedule_audit(tx, app.config.audit, now)
-    tell_of_standstill(tx, now)
-    runs.lose(tx, now)
+    report_stall(tx, now)
+    runs.mark_stalled_lost(tx, now)
 
 
 def _claim_next(tx: Transaction, now: float) -> AuditNow | Migrate | None:
     """Claim the next queued run and return its request. Audits go first, then the oldest run of each type."""
-    for what in get_args(runs.What):
-        run = runs.take(tx, what, now)
+    for what in get_args(runs.RunType):
+        run = runs.claim(tx, what, now)
         if run is not None:
             kind, repair = run.wish.get("kind"), bool(run.wish.get("repair"))
             if what == "audit":
@@ -75,11 +75,11 @@ def schedule_audit(tx: Transaction, settings: Audit, now: float) -> int | None:
     window = parse(settings.at)
     if window is None or not window.holds(now):
         return None
-    alone(tx)  # prevent two processes from each queuing an audit
+    lock_exclusive(tx)  # prevent two processes from each queuing an audit
     first_entry_at = tx.execute("SELECT MIN(at) FROM journal").fetchone()[0]
-    if first_entry_at is None or now - first_entry_at < APART:
+    if first_entry_at is None or now - first_entry_at < MIN_AUDIT_INTERVAL_SECONDS:
         return None
     last_scheduled = next((run for run in runs.newest(tx, "audit", limit=200) if run.actor == SCHEDULE), None)
-    if last_scheduled is not None and now - last_scheduled.asked_at < APART:
+    if last_scheduled is not None and now - last_scheduled.asked_at < MIN_AUDIT_INTERVAL_SECONDS:
         return None
     return runs.ask(tx, "audit", SCHEDULE, {"repair": True} if settings.repair else {}, now)

@@ -11,7 +11,7 @@ import orjson
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.features.common.service import known_kinds, note
+from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.runs import store as runs
 from medmost.features.runs.audit.report import report_file
 from medmost.features.runs.audit.schemas import AuditReport
@@ -31,12 +31,12 @@ from medmost.features.runs.schemas import (
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 
-MOST_LISTED = 500
+MAX_LISTED_RUNS = 500
 
 
 async def list_runs(app: App, request: ListRuns) -> list[Run]:
     """Return the newest runs of one type. If `request.before` is set, return only runs with a lower ID."""
-    what, limit = _parse_run_type(request.what), min(request.limit, MOST_LISTED)
+    what, limit = _parse_run_type(request.what), min(request.limit, MAX_LISTED_RUNS)
     newest = await app.database.read(
         lambda tx: runs.newest(tx, what, before=request.before or None, limit=limit)
     )
@@ -75,19 +75,19 @@ async def make_report(app: App, request: MakeReport) -> ReportFile:
         report = msgspec.convert(stored.get("compared") or stored, AuditReport)
         content = report_file(report, suffix, kinds, request.lang)
     entry = {"act": "export", "what": f"{request.what} {request.id}", "actor": request.actor}
-    await app.database.write(lambda tx: note(tx, app, entry))
+    await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     return ReportFile(f"medmost-{request.what}-{request.id}{suffix}", content)
 
 
 async def ask_run(app: App, request: AskRun) -> dict[str, int]:
     """Queue a run and return its ID immediately. The scheduler starts it within seconds if it is idle."""
     what = _parse_run_type(request.what)
-    known_kinds(app, request.kind)
+    resolve_kinds(app, request.kind)
     options = {name: value for name in ("kind", "repair") if (value := getattr(request, name))}
 
     def write(tx: Transaction) -> int:
         entry = {"act": f"{what}.ask", "actor": request.actor, **options}
-        note(tx, app, entry)
+        append_journal_entry(tx, app, entry)
         return runs.ask(tx, what, request.actor, options, app.context.clock.now())
 
     id_ = await app.database.write(write)
@@ -139,8 +139,8 @@ def _response_fields(run: runs.Run, now: float) -> dict[str, Any]:
     return fields | {"stands_still": run.stands_still(now)}
 
 
-def _parse_run_type(name: str) -> runs.What:
-    for what in get_args(runs.What):
+def _parse_run_type(name: str) -> runs.RunType:
+    for what in get_args(runs.RunType):
         if name == what:
-            return cast(runs.What, what)
+            return cast(runs.RunType, what)
     raise Fatal("MM-CLI-RUN", f"Нет таких прогонов: {name}", f"unknown run type: {name}")

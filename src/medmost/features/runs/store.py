@@ -13,19 +13,19 @@ import msgspec
 import orjson
 
 from medmost.features.runs.schemas import Progress
-from medmost.store.rows import insert_numbered
+from medmost.store.rows import insert_returning_id
 from medmost.store.transaction import Transaction
 
-What = Literal["audit", "plan", "migration"]
+RunType = Literal["audit", "plan", "migration"]
 State = Literal["asked", "running", "done", "failed", "lost"]
 """The state of a run.
 
 A run is `lost` if its process terminated before it finished. A lost or failed migration can be resumed from
 the point that it reached.
 """
-STILL = 900.0
+STALLED_AFTER_SECONDS = 900.0
 """The number of seconds without progress after which a run is considered stalled."""
-GIVEN_UP = 4 * STILL
+LOST_AFTER_SECONDS = 4 * STALLED_AFTER_SECONDS
 """The number of seconds without progress after which a run is marked as lost."""
 MOST_REPORTS = 60
 """The number of full reports retained for each type of run. Older summaries remain for the trend."""
@@ -39,7 +39,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     """A stored run. Times are Unix timestamps."""
 
     id: int
-    what: What
+    what: RunType
     state: State
     actor: str = ""
     wish: dict[str, Any] = {}
@@ -54,23 +54,27 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
     def stands_still(self, now: float) -> bool:
         """Return whether the run is in progress but has stalled."""
-        return self.state == "running" and self.beat_at is not None and now - self.beat_at >= STILL
+        return (
+            self.state == "running"
+            and self.beat_at is not None
+            and now - self.beat_at >= STALLED_AFTER_SECONDS
+        )
 
 
-def ask(tx: Transaction, what: What, actor: str, wish: dict[str, Any], at: float) -> int:
+def ask(tx: Transaction, what: RunType, actor: str, wish: dict[str, Any], at: float) -> int:
     """Queue a run and return its ID. A worker claims it with `take`."""
     json_columns = {"wish": orjson.dumps(wish).decode(), "progress": "{}", "summary": "{}"}
-    return insert_numbered(tx, "run", what=what, state="asked", actor=actor, asked_at=at, **json_columns)
+    return insert_returning_id(tx, "run", what=what, state="asked", actor=actor, asked_at=at, **json_columns)
 
 
-def begin(tx: Transaction, what: What, actor: str, wish: dict[str, Any], at: float) -> int:
+def start(tx: Transaction, what: RunType, actor: str, wish: dict[str, Any], at: float) -> int:
     """Create a run that starts immediately, and return its ID."""
     id_ = ask(tx, what, actor, wish, at)
     _start(tx, id_, at)
     return id_
 
 
-def take(tx: Transaction, what: What, at: float) -> Run | None:
+def claim(tx: Transaction, what: RunType, at: float) -> Run | None:
     """Claim and start the oldest queued run of this type. Return None if none is queued."""
     query = (
         "SELECT id FROM run WHERE what = ? AND state = 'asked' ORDER BY id LIMIT 1 /*+ FOR "
@@ -92,7 +96,7 @@ def resume(tx: Transaction, id_: int, at: float) -> None:
     tx.execute("UPDATE run SET state = 'running', beat_at = ?, finished_at = NULL WHERE id = ?", (at, id_))
 
 
-def beat(tx: Transaction, id_: int, progress: Progress, at: float) -> None:
+def save_progress(tx: Transaction, id_: int, progress: Progress, at: float) -> None:
     """Store the progress of a run and update its heartbeat."""
     tx.execute(
         "UPDATE run SET progress = ?, beat_at = ? WHERE id = ?",
@@ -100,7 +104,7 @@ def beat(tx: Transaction, id_: int, progress: Progress, at: float) -> None:
     )
 
 
-def note(tx: Transaction, id_: int, summary: dict[str, Any]) -> None:
+def save_summary(tx: Transaction, id_: int, summary: dict[str, Any]) -> None:
     """Store the summary of a run in progress, so that it is available even if the run is interrupted."""
     tx.execute("UPDATE run SET summary = ? WHERE id = ?", (orjson.dumps(summary).decode(), id_))
 
@@ -124,13 +128,13 @@ def end(
     )
 
 
-def lose(tx: Transaction, at: float) -> int:
-    """Mark runs as lost if they have made no progress for `GIVEN_UP` seconds. Return their number."""
+def mark_stalled_lost(tx: Transaction, at: float) -> int:
+    """Mark runs as lost after `LOST_AFTER_SECONDS` without progress. Return their number."""
     query = "UPDATE run SET state = 'lost', finished_at = ? WHERE state = 'running' AND beat_at < ?"
-    return tx.execute(query, (at, at - GIVEN_UP)).rowcount
+    return tx.execute(query, (at, at - LOST_AFTER_SECONDS)).rowcount
 
 
-def lose_all(tx: Transaction, at: float) -> int:
+def mark_all_lost(tx: Transaction, at: float) -> int:
     """Mark all running runs as lost and return their number.
 
     Call this at startup if no other process uses the database.
@@ -140,7 +144,7 @@ def lose_all(tx: Transaction, at: float) -> int:
     ).rowcount
 
 
-def lose_others(tx: Transaction, what: What, but: int | None, at: float) -> int:
+def mark_others_lost(tx: Transaction, what: RunType, but: int | None, at: float) -> int:
     """Mark all running runs of one type as lost, except the run with the ID `but`. Return their number."""
     query = "UPDATE run SET state = 'lost', finished_at = ? WHERE state = 'running' AND what = ? AND id <> ?"
     return tx.execute(query, (at, what, but or 0)).rowcount
@@ -158,13 +162,13 @@ def one(tx: Transaction, id_: int) -> Run | None:
     return None if row is None else _run_from_row(row)
 
 
-def newest(tx: Transaction, what: What, *, before: int | None = None, limit: int = 50) -> list[Run]:
+def newest(tx: Transaction, what: RunType, *, before: int | None = None, limit: int = 50) -> list[Run]:
     """Return runs of one type, newest first. If `before` is set, return only runs with a lower ID."""
     query = f"SELECT {_COLUMNS} FROM run WHERE what = ? AND id < ? ORDER BY id DESC LIMIT ?"  # noqa: S608  # constants
     return [_run_from_row(row) for row in tx.execute(query, (what, before or 2**62, limit))]
 
 
-def between(tx: Transaction, what: What, since: float, until: float) -> list[Run]:
+def between(tx: Transaction, what: RunType, since: float, until: float) -> list[Run]:
     """Return the runs that completed in a period, oldest first."""
     query = (
         f"SELECT {_COLUMNS} FROM run WHERE what = ? AND state = 'done' "  # noqa: S608  # constants

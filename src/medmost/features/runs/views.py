@@ -9,31 +9,31 @@ from litestar.exceptions import NotFoundException
 from litestar.params import FromPath
 from litestar.response import Redirect
 
-from medmost.auth.roles import BY_ITSELF, REPORTS, SETTINGS, STATE, VALUES, Right
+from medmost.auth.roles import AUTO_REFRESH, REPORTS, SETTINGS, STATE, VALUES, Right
 from medmost.features.common.views import kinds_of
 from medmost.features.runs.audit.report import in_words as describe_repair
 from medmost.features.runs.schemas import AskRun, ListRuns, MakeReport, ShowFindingValues, ShowRun, SignRun
-from medmost.i18n.formatting import compared, in_words
+from medmost.i18n.formatting import compared, format_value
 from medmost.web.csv_export import XLSX
-from medmost.web.guards import Asked, page_language
+from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
-WHAT: Final = ("audit", "plan", "migration")
-LISTED: Final = 30
-FINDINGS: Final = 200
+RUN_TYPES: Final = ("audit", "plan", "migration")
+MAX_LISTED_RUNS: Final = 30
+MAX_LISTED_FINDINGS: Final = 200
 """The maximum number of findings on the page. The exported report contains the full list."""
-WORKING: Final = ("asked", "running")
+ACTIVE_STATES: Final = ("asked", "running")
 
 
-async def _render_runs(request: Asked, ports: ConsolePorts) -> Response[str]:
-    runs_by_type = {what: await ports.run(ListRuns(what, limit=LISTED)) for what in WHAT}
-    working = any(item.state in WORKING for rows in runs_by_type.values() for item in rows)
+async def _render_runs(request: WebRequest, ports: ConsolePorts) -> Response[str]:
+    runs_by_type = {what: await ports.run(ListRuns(what, limit=MAX_LISTED_RUNS)) for what in RUN_TYPES}
+    working = any(item.state in ACTIVE_STATES for rows in runs_by_type.values() for item in rows)
     completed_audits = [
         item for item in reversed(runs_by_type["audit"]) if item.state == "done" and item.summary
     ]
-    return screen(
+    return render_screen(
         request,
         "runs.html",
         found=runs_by_type,
@@ -44,30 +44,30 @@ async def _render_runs(request: Asked, ports: ConsolePorts) -> Response[str]:
 
 
 @get("/runs", include_in_schema=False, opt=STATE)
-async def runs(request: Asked, ports: Ports) -> Response[str]:
+async def runs(request: WebRequest, ports: Ports) -> Response[str]:
     return await _render_runs(request, ports)
 
 
-@get("/runs/now", include_in_schema=False, opt=BY_ITSELF)
-async def runs_now(request: Asked, ports: Ports) -> Response[str]:
+@get("/runs/now", include_in_schema=False, opt=AUTO_REFRESH)
+async def runs_now(request: WebRequest, ports: Ports) -> Response[str]:
     """Render the list of runs for the automatic refresh while a run is in progress."""
     return await _render_runs(request, ports)
 
 
 @post("/runs", include_in_schema=False, opt={"right": Right.WORK}, status_code=303)
-async def ask(request: Asked, ports: Ports) -> Redirect:
+async def ask(request: WebRequest, ports: Ports) -> Redirect:
     """Queue an audit or a migration plan to run in the background."""
     what = "plan" if (await request.form()).get("what") == "plan" else "audit"
     return await _queue_run(request, ports, what)
 
 
 @post("/runs/migration", include_in_schema=False, opt=SETTINGS, status_code=303)
-async def migrate(request: Asked, ports: Ports) -> Redirect:
+async def migrate(request: WebRequest, ports: Ports) -> Redirect:
     """Queue a migration. It writes only as much as each kind's stage allows."""
     return await _queue_run(request, ports, "migration")
 
 
-async def _queue_run(request: Asked, ports: ConsolePorts, what: str) -> Redirect:
+async def _queue_run(request: WebRequest, ports: ConsolePorts, what: str) -> Redirect:
     kind = str((await request.form()).get("kind", "")) or None
     await ports.run(AskRun(what=what, kind=kind))
     return Redirect("/runs?said=run_asked", status_code=303)
@@ -86,7 +86,7 @@ async def sign(ports: Ports, what: FromPath[str], id_: Id) -> Redirect:
     opt=REPORTS,
     status_code=200,
 )
-async def report(request: Asked, ports: Ports, what: FromPath[str], id_: Id) -> Response[bytes]:
+async def report(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -> Response[bytes]:
     """Download the report as an HTML page or a workbook."""
     as_html = (await request.form()).get("format") != "xlsx"
     operation = MakeReport(
@@ -98,23 +98,25 @@ async def report(request: Asked, ports: Ports, what: FromPath[str], id_: Id) -> 
 
 
 @get("/runs/{what:str}/{id_:int}/findings/{number:int}", include_in_schema=False, opt=VALUES)
-async def finding(request: Asked, ports: Ports, what: FromPath[str], id_: Id, number: Id) -> Response[str]:
+async def finding(
+    request: WebRequest, ports: Ports, what: FromPath[str], id_: Id, number: Id
+) -> Response[str]:
     """Fetch the current values of a finding from both systems and show them side by side."""
     lang, rows = page_language(request), []
     for row in await ports.run(ShowFindingValues(what, id_, number)):
         gosuslugi_text, emias_text = (
-            in_words(value, row.codes, lang) for value in (row.gosuslugi, row.emias)
+            format_value(value, row.codes, lang) for value in (row.gosuslugi, row.emias)
         )
         rows.append(
             (row.title[lang], compared(gosuslugi_text, emias_text), compared(emias_text, gosuslugi_text))
         )
-    return screen(request, "finding.html", what=what, run=id_, number=number, rows=rows)
+    return render_screen(request, "finding.html", what=what, run=id_, number=number, rows=rows)
 
 
 @get("/runs/{what:str}/{id_:int}", include_in_schema=False, opt=REPORTS)
-async def run(request: Asked, ports: Ports, what: FromPath[str], id_: Id) -> Response[str]:
+async def run(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -> Response[str]:
     """Show a run and its report: the counts by kind and the individual findings, with masked keys."""
-    if what not in WHAT:
+    if what not in RUN_TYPES:
         raise NotFoundException
     details = await ports.run(ShowRun(what, id_))
     stored = details.report or {}
@@ -126,12 +128,12 @@ async def run(request: Asked, ports: Ports, what: FromPath[str], id_: Id) -> Res
         definition = ports.kinds.get(kind)
         return describe_repair(plan, definition, page_language(request)) if definition else plan
 
-    return screen(
+    return render_screen(
         request,
         "run.html",
         plan_in_words=plan_in_words,
         one=details,
         report=report,
-        findings=findings[:FINDINGS],
+        findings=findings[:MAX_LISTED_FINDINGS],
         count=len(findings),
     )

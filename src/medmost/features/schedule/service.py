@@ -8,7 +8,7 @@ from medmost.app import App
 from medmost.config import limits
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
-from medmost.features.common.service import known_kinds, note
+from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.schedule.schemas import (
     LimitsChange,
     PlaceLimits,
@@ -21,7 +21,7 @@ from medmost.features.schedule.schemas import (
     SystemLimits,
 )
 from medmost.features.stages import pause_store
-from medmost.features.stages.pause_store import pause_told
+from medmost.features.stages.pause_store import pause_details
 from medmost.logging import mask
 from medmost.store.records import cursors, inbox
 from medmost.store.transaction import Transaction
@@ -66,7 +66,7 @@ async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
                 maintenance=list(system.maintenance),
                 resting=app.context.in_maintenance(side),
                 heard=last_webhooks[side],
-                pause=pause_told(paused[side.value]) if side.value in paused else None,
+                pause=pause_details(paused[side.value]) if side.value in paused else None,
             )
             for side, system in systems.items()
         },
@@ -76,11 +76,11 @@ async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
 
 async def read_now(app: App, request: ReadNow) -> dict[str, list[str]]:
     """Request an immediate poll of both systems for one kind or all kinds, from whichever process polls."""
-    kinds = known_kinds(app, request.kind or None)
+    kinds = resolve_kinds(app, request.kind or None)
 
     def write(tx: Transaction) -> None:
         live_settings.request_poll(tx, kinds, app.context.clock.now())
-        note(tx, app, {"act": "schedule.hurry", "kinds": kinds, "actor": request.actor})
+        append_journal_entry(tx, app, {"act": "schedule.hurry", "kinds": kinds, "actor": request.actor})
 
     await app.database.write(write)
     await app.agreed.look()
@@ -96,13 +96,13 @@ async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
         Fatal: MM-LIMIT-VALUE if a value is out of range or the section does not exist.
     """
     section, reason = request.place, mask(request.reason[:500])
-    values = msgspec.to_builtins(limits.checked(app.config, section, request.values))
+    values = msgspec.to_builtins(limits.validate_limits(app.config, section, request.values))
     change = Change(values=values, by=request.actor, at=app.context.clock.now(), why=reason)
 
     def write(tx: Transaction) -> None:
         live_settings.store_override(tx, section, change)
         reason_entry = {"reason": reason} if reason else {}
-        note(
+        append_journal_entry(
             tx, app, {"act": "limits.set", "place": section, **values, **reason_entry, "actor": request.actor}
         )
 
@@ -125,7 +125,7 @@ async def reset_limits(app: App, request: ResetLimits) -> dict[str, str]:
                 "Этот предел не меняли: возвращать нечего",
                 "this limit was not changed: nothing to reset",
             )
-        note(tx, app, {"act": "limits.reset", "place": request.place, "actor": request.actor})
+        append_journal_entry(tx, app, {"act": "limits.reset", "place": request.place, "actor": request.actor})
 
     await app.database.write(write)
     await app.agreed.look()

@@ -14,22 +14,22 @@ from litestar.params import FromPath
 from litestar.response import Redirect
 
 from medmost.auth.roles import Right
-from medmost.config.limits import PLACES
+from medmost.config.limits import LIMIT_GROUPS
 from medmost.domain.errors import MedmostError
 from medmost.domain.values.maintenance_windows import DAYS
 from medmost.features.schedule.schemas import ReadNow, ResetLimits, SetLimits, ShowSchedule
 from medmost.i18n.names import Lang
 from medmost.i18n.texts import TEXTS
-from medmost.web.guards import Asked
+from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 _SHORT_DAYS: Final = dict(zip(("пн", "вт", "ср", "чт", "пт", "сб", "вс"), DAYS, strict=True))
 _WINDOW: Final = re.compile(r"(\S+) (\S+)-(\S+)")
 
 
-def window_in_words(text: str, lang: Lang) -> str:
+def format_window(text: str, lang: Lang) -> str:
     """Format a time window such as `sun 01:00-05:00` for display."""
     match, texts = _WINDOW.fullmatch(text), TEXTS[lang]
     if match is None:
@@ -40,7 +40,7 @@ def window_in_words(text: str, lang: Lang) -> str:
     return f"{day} {match[2]}–{match[3]}"
 
 
-def window_typed(text: str, lang: Lang) -> str:
+def parse_window_input(text: str, lang: Lang) -> str:
     """Convert a window such as `по воскресеньям 01:00–05:00` or `вс 01:00–05:00` to the settings format.
 
     This does not validate the text. Invalid windows are rejected later.
@@ -51,7 +51,7 @@ def window_typed(text: str, lang: Lang) -> str:
 
 
 async def _render_page(
-    request: Asked,
+    request: WebRequest,
     ports: ConsolePorts,
     *,
     section: str = "",
@@ -60,12 +60,12 @@ async def _render_page(
 ) -> Response[str]:
     """Render the page. If the form of `section` was rejected, it stays open with the `entered` values."""
     current_schedule = await ports.run(ShowSchedule())
-    return screen(
+    return render_screen(
         request,
         "schedule.html",
         told=current_schedule,
         days=DAYS,
-        window=window_in_words,
+        window=format_window,
         place=section,
         trouble=error,
         entered=entered,
@@ -73,7 +73,7 @@ async def _render_page(
 
 
 @get("/schedule", include_in_schema=False, opt={"right": Right.STATE})
-async def schedule(request: Asked, ports: Ports) -> Response[str]:
+async def schedule(request: WebRequest, ports: Ports) -> Response[str]:
     return await _render_page(request, ports)
 
 
@@ -85,9 +85,9 @@ async def read_now(ports: Ports, kind: FromPath[str]) -> Redirect:
 
 
 @post("/limits/{place:str}", include_in_schema=False, opt={"right": Right.SETTINGS}, status_code=200)
-async def limit(request: Asked, ports: Ports, place: FromPath[str]) -> Response[str] | Redirect:
+async def limit(request: WebRequest, ports: Ports, place: FromPath[str]) -> Response[str] | Redirect:
     """Override the limits of one section, or reset them to the configured values."""
-    if place not in PLACES:
+    if place not in LIMIT_GROUPS:
         raise NotFoundException
     form = await request.form()
     reason = str(form.get("reason", ""))
@@ -106,7 +106,7 @@ def _parse_limits(section: str, form: FormMultiDict) -> dict[str, Any]:
 
     Polling intervals are entered in minutes and converted to seconds.
     """
-    names = [name for name in PLACES[section].__struct_fields__ if name != "maintenance"]
+    names = [name for name in LIMIT_GROUPS[section].__struct_fields__ if name != "maintenance"]
     values: dict[str, Any] = {name: str(form.get(name, "")).strip() for name in names}
     if section == "poll":
         return {name: _minutes_to_seconds(text) for name, text in values.items()}

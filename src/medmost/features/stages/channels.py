@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from medmost.app import App
-from medmost.features.common.service import known_kinds
+from medmost.features.common.service import resolve_kinds
 from medmost.features.stages.schemas import ForgetChannel, ForgottenRecords
 from medmost.sync.engine import channel_changes
 
@@ -13,6 +13,6 @@ async def forget_channel(app: App, request: ForgetChannel) -> ForgottenRecords:
 
     Raise the same errors as `channel_changes.reset_channel`.
     """
-    (kind,) = known_kinds(app, request.kind)
+    (kind,) = resolve_kinds(app, request.kind)
     count = await channel_changes.reset_channel(app.context, app.database, kind, request.actor)
     return ForgottenRecords(kind, count)

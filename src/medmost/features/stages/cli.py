@@ -11,9 +11,9 @@ from rich.text import Text
 
 from medmost.features.stages.schemas import ApproveStage, SetStage, ShowGates, ShowStages
 from medmost.terminal.execute import ask
-from medmost.terminal.formatting import in_words, named, stage, table, words
+from medmost.terminal.formatting import display_name, stage, table, terminal_name, translations
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, out, say, tell
+from medmost.terminal.output import lang, localized, out, print_localized
 
 app = typer.Typer()
 
@@ -44,28 +44,32 @@ def gate_show(
     kind: Annotated[str | None, typer.Argument()] = None, config: Config = None, json: Json = False
 ) -> None:
     """Каждое условие с порогом и нынешним значением, и сколько осталось. Код 1: переход пока невозможен."""
-    ask(config, ShowGates(kind=kind), json, shown)
+    ask(config, ShowGates(kind=kind), json, print_gates)
 
 
-def shown(gates: list[dict[str, Any]]) -> None:
+def print_gates(gates: list[dict[str, Any]]) -> None:
     """Print the promotion criteria of each kind that is on trial."""
     on_trial = [gate for gate in gates if gate["trial"]]
     if not on_trial:
-        tell(
+        print_localized(
             "Ни один тип данных не проходит испытания: medmost stage set ТИП double-entry (или shadow)",
             "No data type is on trial: medmost stage set TYPE double-entry (or shadow)",
         )
     for gate in on_trial:
-        verdict = say("переход возможен", "open") if gate["open"] else say("переход пока невозможен", "shut")
+        verdict = (
+            localized("переход возможен", "open")
+            if gate["open"]
+            else localized("переход пока невозможен", "shut")
+        )
         since = datetime.fromtimestamp(gate["trial"]["since"], ZoneInfo("Europe/Moscow"))
         color = "green" if gate["open"] else "red"
         out.print(
             Text.assemble(
-                (in_words(gate["kind"]), "bold"), f" {in_words(gate['stage'])}: ", (verdict, color)
+                (terminal_name(gate["kind"]), "bold"), f" {terminal_name(gate['stage'])}: ", (verdict, color)
             ),
             end=" ",
         )
-        tell(
+        print_localized(
             f"(сравнений {gate['trial']['compared']} с {since:%d.%m.%Y %H:%M})",
             f"({gate['trial']['compared']} comparisons since {since:%Y-%m-%d %H:%M})",
         )
@@ -74,7 +78,9 @@ def shown(gates: list[dict[str, Any]]) -> None:
             remaining = (
                 f" (+{condition['lacking']})" if condition["lacking"] and not condition["holds"] else ""
             )
-            out.print(Text.assemble("  ", symbol, f" {say(condition['ru'], condition['en'])}{remaining}"))
+            out.print(
+                Text.assemble("  ", symbol, f" {localized(condition['ru'], condition['en'])}{remaining}")
+            )
         if gate["documents"]:
             _print_documents(gate["documents"])
         for warning in gate["warnings"]:
@@ -85,7 +91,7 @@ def shown(gates: list[dict[str, Any]]) -> None:
 def _print_documents(planned: dict[str, Any]) -> None:
     """Print how many planned documents are complete, and which data the others are missing."""
     complete, incomplete = planned["whole"], planned["lacking"]
-    tell(
+    print_localized(
         f"  Документов готово {complete}, не хватает данных у {incomplete}",
         f"  Documents: {complete} ready, {incomplete} lack data",
     )
@@ -97,18 +103,18 @@ def _print_forecast(gate: dict[str, Any]) -> None:
     """Print the next command or the estimated time until the gate opens, and warn of changed settings."""
     kind, next_stage = gate["kind"], gate["next"]
     if gate["open"] and next_stage:
-        tell(
+        print_localized(
             f"  Дальше: medmost stage set {kind} {next_stage}",
             f"  Next: medmost stage set {kind} {next_stage}",
         )
     elif not gate["open"] and gate["forecast_days"] is not None:
         days = gate["forecast_days"]
-        tell(
+        print_localized(
             f"  При нынешнем темпе откроется через {days:.3g} дн.",
             f"  At this pace it opens in {days:.3g} days",
         )
     if gate["trial"]["settings_changed"]:
-        tell(
+        print_localized(
             "  Настройки условий с тех пор изменились: они вступят в силу, когда счёт начнётся заново",
             "  The gate's settings have changed since: they count once the counting begins anew",
         )
@@ -116,13 +122,13 @@ def _print_forecast(gate: dict[str, Any]) -> None:
 
 def print_stages(result: dict[str, Any]) -> None:
     """Print each kind with its stage, any safety stop or pause, and the stage that awaits approval."""
-    labels = words()
+    labels = translations()
     rows = table(labels["kind"], labels["stage"], labels["state"], labels["what_proposed"])
     for kind, row in result.items():
         blocker = row["brake"] or (labels["paused"] if row["paused"] else "")
         proposed = (row["proposal"] or {}).get("stage")
         rows.add_row(
-            f"{named(kind)} ({kind})",
+            f"{display_name(kind)} ({kind})",
             f"{stage(row['stage'])} ({row['stage']})",
             blocker,
             stage(proposed) if proposed else "",

@@ -35,7 +35,7 @@ from medmost.sync.pairs.context import Context
 DAY = 86400.0
 Refs = dict[str, str | None]
 """A record's references, keyed by system."""
-AUDITED = "gate.audit"
+AUDIT_SETTING_PREFIX = "gate.audit"
 """The prefix of the settings that store the time and differing pairs of each kind's last audit."""
 
 
@@ -48,10 +48,10 @@ def profile_of(gate: Gate, kind: Kind) -> Profile:
         for threshold, value in gate.thresholds.items()
     }
     profile = replace(PROFILES[name], critical=gate.critical, set_aside=gate.set_aside, **overrides)
-    return replace(profile, covered=ways(kind)) if profile.cover else profile
+    return replace(profile, covered=required_operations(kind)) if profile.cover else profile
 
 
-def ways(kind: Kind) -> tuple[str, ...]:
+def required_operations(kind: Kind) -> tuple[str, ...]:
     """Return the operations that a trial must cover.
 
     These are a create on each side that accepts new records, and an update in each direction.
@@ -59,7 +59,9 @@ def ways(kind: Kind) -> tuple[str, ...]:
     return (*(f"create {side.other[0]}->{side[0]}" for side in kind.creates), "update g->e", "update e->g")
 
 
-def begin(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str, *, reached: int = 0) -> Trial:
+def start_round(
+    tx: Transaction, context: Context, gate: Gate, kind: str, actor: str, *, reached: int = 0
+) -> Trial:
     """Start a new trial round with the current thresholds, and record their hash in the journal first."""
     previous, now = trials.all_trials(tx).get(kind), context.clock.now()
     thresholds = msgspec.to_builtins(profile_of(gate, context.mappings[kind].kind))
@@ -83,19 +85,19 @@ def begin(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str, 
         "profile": gate.profile,
     }
     journal.append(tx, context.writer, now, entry | {"gate": trial.digest, "mapping": trial.mapping[:12]}, [])
-    trials.keep(tx, trial)
+    trials.save(tx, trial)
     return trial
 
 
 # ---------------------------------------------------------------- current values
-def programme_of(tx: Transaction, context: Context, trial: Trial, stage: Stage) -> TrialStatistics:
+def collect_statistics(tx: Transaction, context: Context, trial: Trial, stage: Stage) -> TrialStatistics:
     """Collect the current statistics that the gate evaluates."""
     kind, now, statistics = trial.kind, context.clock.now(), TrialStatistics()
-    profile = written(trial)
-    for row in comparisons.numbers(tx, [kind], ("operation",), round_=trial.round):
+    profile = recorded_profile(trial)
+    for row in comparisons.sum_counters(tx, [kind], ("operation",), round_=trial.round):
         _add_counts(statistics.whole, row)
         statistics.cover[row["operation"]] = row["compared"]
-    for row in comparisons.numbers(tx, [kind], ("field",), round_=trial.round):
+    for row in comparisons.sum_counters(tx, [kind], ("field",), round_=trial.round):
         _add_counts(statistics.fields.setdefault(row["field"], Count()), row)
     statistics.patients = comparisons.patients(tx, kind, trial.round)
     statistics.never = trial.never
@@ -111,7 +113,7 @@ def programme_of(tx: Transaction, context: Context, trial: Trial, stage: Stage) 
     return statistics
 
 
-def written(trial: Trial) -> Profile:
+def recorded_profile(trial: Trial) -> Profile:
     """Return the thresholds that were recorded at the start of the trial round."""
     return msgspec.json.decode(trial.profile, type=Profile)
 
@@ -135,7 +137,7 @@ def look(tx: Transaction, context: Context, gate: Gate, kind: str) -> stages.Gat
     )
     if trial is None:
         return result
-    statistics, profile = programme_of(tx, context, trial, stage), written(trial)
+    statistics, profile = collect_statistics(tx, context, trial, stage), recorded_profile(trial)
     conditions = rollout.gate(statistics, profile)
     per_day = statistics.whole.of / max(statistics.days, 1 / 1440)
     result.open = rollout.is_gate_open(conditions)
@@ -157,13 +159,13 @@ def look(tx: Transaction, context: Context, gate: Gate, kind: str) -> stages.Gat
 
 
 def _describe_condition(condition: Condition) -> stages.GateCondition:
-    ru, en = sentence(condition)
+    ru, en = format_condition(condition)
     value = condition.present if math.isfinite(condition.present) else None
     return stages.GateCondition(**msgspec.structs.asdict(condition) | {"present": value}, ru=ru, en=en)
 
 
 # ---------------------------------------------------------------- the last audit
-def note_audit(
+def record_audit_result(
     tx: Transaction, context: Context, kinds: list[str], differing: Mapping[str, list[Refs]]
 ) -> None:
     """Store the unexplained differences that an audit found.
@@ -179,7 +181,7 @@ def note_audit(
             pairs += [pair for pair in pair_ids if pair is not None]
             unpaired += not pair_ids
         differences = {"at": context.clock.now(), "pairs": sorted(set(pairs)), "nobodys": unpaired}
-        settings.set_setting(tx, f"{AUDITED}.{kind}", orjson.dumps(differences).decode())
+        settings.set_setting(tx, f"{AUDIT_SETTING_PREFIX}.{kind}", orjson.dumps(differences).decode())
 
 
 def _find_pair_id(tx: Transaction, kind: str, side: Side, ref: str | None) -> int | None:
@@ -190,7 +192,7 @@ def _find_pair_id(tx: Transaction, kind: str, side: Side, ref: str | None) -> in
 
 def _count_unexplained(tx: Transaction, trial: Trial) -> int | None:
     """Count the last audit's unexplained differences. Return None if no audit has run in this round."""
-    stored = settings.setting(tx, f"{AUDITED}.{trial.kind}")
+    stored = settings.setting(tx, f"{AUDIT_SETTING_PREFIX}.{trial.kind}")
     differences = orjson.loads(stored) if stored else None
     if differences is None or differences["at"] < trial.began_at:
         return None
@@ -228,7 +230,7 @@ _CRITERION_LABELS: Final[dict[CriterionName, tuple[str, str]]] = {
 _MINIMUM_CRITERIA: Final = ("never", "fidelity", "cover", "duration", "step", "outages")
 
 
-def sentence(condition: Condition) -> tuple[str, str]:
+def format_condition(condition: Condition) -> tuple[str, str]:
     """Describe a criterion in Russian and English, with its threshold and current value."""
     ru, en = _CRITERION_LABELS[condition.name]
     prefix = f"{condition.subject}: " if condition.subject else ""

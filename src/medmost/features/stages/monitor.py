@@ -28,12 +28,12 @@ from medmost.sync.engine.engine import Engine
 from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()
-LOOKS_EVERY = 2.0
-ASKS_AGAIN = 60.0
+CHECK_INTERVAL_SECONDS = 2.0
+MIN_EXTRA_POLL_INTERVAL_SECONDS = 60.0
 """The minimum interval between extra polls of the same system and kind, in seconds."""
 
 
-class Trials:
+class TrialMonitor:
     """The trial monitor. It runs in the process that has the `schedule` role."""
 
     def __init__(self, engine: Engine, gate: Gate) -> None:
@@ -45,7 +45,7 @@ class Trials:
         while not stop.is_set():
             for side, kind in await self.look():
                 self._request_poll(side, kind)
-            await self.engine.bell.wait("trials", LOOKS_EVERY)
+            await self.engine.bell.wait("trials", CHECK_INTERVAL_SECONDS)
 
     async def look(self) -> set[tuple[Side, str]]:
         """Run all checks once.
@@ -59,10 +59,10 @@ class Trials:
         unread: set[tuple[Side, str]] = set()
         if await database.read(lambda tx: comparisons.due(tx, context.clock.now(), 1)):
             unread = await database.write(lambda tx: close_due(tx, context))
-        if await database.read(lambda tx: due(tx, context, self.gate)):
-            await database.write(lambda tx: draw(tx, context, self.gate))
-        if await database.read(lambda tx: transitions.must_return(tx, context, self.gate)):
-            rolled_back = await database.write(lambda tx: transitions.go_back(tx, context, self.gate))
+        if await database.read(lambda tx: writes_due_for_sampling(tx, context, self.gate)):
+            await database.write(lambda tx: draw_samples(tx, context, self.gate))
+        if await database.read(lambda tx: transitions.kinds_to_roll_back(tx, context, self.gate)):
+            rolled_back = await database.write(lambda tx: transitions.roll_back(tx, context, self.gate))
             log.warning("kinds were rolled back to their trial stage", kinds=sorted(rolled_back))
             self.engine.bell.ring("notify")
         return unread
@@ -72,14 +72,16 @@ class Trials:
         now = self.engine.context.clock.now()
         if (
             self.engine.reachable[side]
-            and now - self._last_poll_requests.get((side, kind), 0.0) >= ASKS_AGAIN
+            and now - self._last_poll_requests.get((side, kind), 0.0) >= MIN_EXTRA_POLL_INTERVAL_SECONDS
         ):
             self._last_poll_requests[side, kind] = now
             self.engine.poll_now(side, [kind])
 
 
 # ---------------------------------------------------------------- sampling planned writes for review
-def due(tx: Transaction, context: Context, gate: Gate) -> dict[str, list[tuple[int, Side]]]:
+def writes_due_for_sampling(
+    tx: Transaction, context: Context, gate: Gate
+) -> dict[str, list[tuple[int, Side]]]:
     """Return the writes (pair ID, side) planned since the last sample, for each kind that is due for one."""
     writes_by_kind: dict[str, list[tuple[int, Side]]] = {}
     stages, now = kind_stages.stages(tx), context.clock.now()
@@ -108,10 +110,10 @@ def _planned_writes(tx: Transaction, trial: Trial, stage: Stage) -> list[tuple[i
     return [(pair, Side(side)) for pair, side, bucket in rows if not stage.writes(bucket)]
 
 
-def draw(tx: Transaction, context: Context, gate: Gate) -> dict[str, int]:
+def draw_samples(tx: Transaction, context: Context, gate: Gate) -> dict[str, int]:
     """Submit a uniform random sample of the planned writes for review. Return the sample size by kind."""
     sample_sizes: dict[str, int] = {}
-    for kind, planned in due(tx, context, gate).items():
+    for kind, planned in writes_due_for_sampling(tx, context, gate).items():
         sample_sizes[kind] = _draw_sample(tx, context, trials.all_trials(tx)[kind], planned, gate.sample)
         trials.set_sampled(tx, kind, context.clock.now())
     return sample_sizes
@@ -162,5 +164,5 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
         expected={name: expected.get(name) for name in comparison.fields},
         shown={name: remote_values.get(name) for name in comparison.fields},
     )
-    comparisons.seal(tx, context.cipher, comparison, values)
+    comparisons.store_values(tx, context.cipher, comparison, values)
     return True

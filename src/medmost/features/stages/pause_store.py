@@ -30,7 +30,7 @@ class Pause(msgspec.Struct, frozen=True, kw_only=True):
     reason: str = ""
 
 
-def begin(tx: Transaction, pause: Pause) -> None:
+def start_pause(tx: Transaction, pause: Pause) -> None:
     """Set the pause flag and store the details of the pause."""
     _set_pause_flag(tx, pause.of, paused=True)
     settings.set_setting(tx, _SETTING_PREFIX + pause.of, msgspec.json.encode(pause).decode())
@@ -59,6 +59,6 @@ def _set_pause_flag(tx: Transaction, of: str, *, paused: bool) -> None:
         stages.set_paused(tx, of, paused)
 
 
-def pause_told(pause: Pause) -> dict[str, str]:
+def pause_details(pause: Pause) -> dict[str, str]:
     """Return the author, start and end times (ISO 8601) and reason of a pause."""
     return {"by": pause.by, "since": iso(pause.since), "until": iso(pause.until), "reason": pause.reason}

@@ -5,17 +5,17 @@ from __future__ import annotations
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.common.service import known_kinds
+from medmost.features.common.service import resolve_kinds
 from medmost.features.stages import pause_store
 from medmost.features.stages.schemas import SetPause
 from medmost.logging import mask
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 
-REASON_LENGTH = 500
+MAX_REASON_LENGTH = 500
 
 
-LONGEST_PAUSE = 30 * 1440  # minutes
+MAX_PAUSE_MINUTES = 30 * 1440  # minutes
 
 
 async def set_pause(app: App, request: SetPause) -> dict[str, list[str]]:
@@ -26,9 +26,9 @@ async def set_pause(app: App, request: SetPause) -> dict[str, list[str]]:
     """
     target, paused, minutes, now = request.kind, request.paused, request.minutes, app.context.clock.now()
     systems = [target] if target in tuple(Side) else [] if target or paused else list(Side)
-    kinds = [] if target in tuple(Side) else known_kinds(app, target)
-    reason = mask(request.reason.strip()[:REASON_LENGTH])
-    if minutes is not None and not 1 <= minutes <= LONGEST_PAUSE:
+    kinds = [] if target in tuple(Side) else resolve_kinds(app, target)
+    reason = mask(request.reason.strip()[:MAX_REASON_LENGTH])
+    if minutes is not None and not 1 <= minutes <= MAX_PAUSE_MINUTES:
         raise Fatal(
             "MM-PAUSE-END",
             "Пауза длится от минуты до 30 суток",
@@ -39,7 +39,7 @@ async def set_pause(app: App, request: SetPause) -> dict[str, list[str]]:
     def write(tx: Transaction) -> None:
         for name in [*map(str, systems), *kinds]:
             if paused:
-                pause_store.begin(
+                pause_store.start_pause(
                     tx, pause_store.Pause(of=name, by=request.actor, since=now, until=until, reason=reason)
                 )
             else:
@@ -54,7 +54,7 @@ async def set_pause(app: App, request: SetPause) -> dict[str, list[str]]:
     return {"paused" if paused else "resumed": [*map(str, systems), *kinds]}
 
 
-async def end_pauses(app: App) -> list[str]:
+async def end_expired_pauses(app: App) -> list[str]:
     """End all expired pauses, and return the kinds and systems that were resumed."""
     now = app.context.clock.now()
 

@@ -8,10 +8,10 @@ from functools import partial
 from msgspec import UNSET
 
 from medmost.app import App
-from medmost.features.common.service import field_titles, known_kinds
+from medmost.features.common.service import field_titles, resolve_kinds
 from medmost.features.documents.visibility import document_kinds, visibility_warnings
 from medmost.features.stages import gate, pause_store, transitions
-from medmost.features.stages.pause_store import pause_told
+from medmost.features.stages.pause_store import pause_details
 from medmost.features.stages.schemas import ApproveStage, Gate, KindState, SetStage, ShowGates, ShowStages
 from medmost.store.controls import stages, trials
 from medmost.store.transaction import Transaction
@@ -27,9 +27,11 @@ async def show_stages(app: App, request: ShowStages) -> dict[str, KindState]:
                 stage,
                 brake,
                 paused,
-                pause_told(pauses[kind]) if kind in pauses else None,
+                pause_details(pauses[kind]) if kind in pauses else None,
                 proposals.get(kind),
-                transitions.possible(tx, app.context, app.config.gate, kind) if request.possible else UNSET,
+                transitions.allowed_stages(tx, app.context, app.config.gate, kind)
+                if request.possible
+                else UNSET,
             )
             for kind, (stage, brake, paused) in stages.stages(tx).items()
         }
@@ -43,7 +45,7 @@ async def set_stage(app: App, request: SetStage) -> dict[str, str]:
     A change that does not increase the share of writes takes effect immediately. Raise the same errors as
     `transitions.ask`.
     """
-    (kind,), settings = known_kinds(app, request.kind), app.config.gate
+    (kind,), settings = resolve_kinds(app, request.kind), app.config.gate
     return await _apply_change(
         app,
         lambda tx: transitions.ask(
@@ -54,7 +56,7 @@ async def set_stage(app: App, request: SetStage) -> dict[str, str]:
 
 async def approve_stage(app: App, request: ApproveStage) -> dict[str, str]:
     """Approve the stage that another user proposed. Raise the same errors as `transitions.approve`."""
-    (kind,), settings = known_kinds(app, request.kind), app.config.gate
+    (kind,), settings = resolve_kinds(app, request.kind), app.config.gate
     return await _apply_change(
         app, lambda tx: transitions.approve(tx, app.context, settings, kind, request.actor)
     )
@@ -69,7 +71,7 @@ async def _apply_change(app: App, change: Callable[[Transaction], dict[str, str]
 
 async def show_gates(app: App, request: ShowGates) -> list[Gate]:
     """Return the gates of one or all kinds, with the threshold and current value of each criterion."""
-    kinds = known_kinds(app, request.kind)
+    kinds = resolve_kinds(app, request.kind)
 
     gates = await app.database.read(
         lambda tx: [gate.look(tx, app.context, app.config.gate, kind) for kind in kinds]

@@ -26,7 +26,7 @@ from medmost.sync.guards import brakes as brake_checks
 from medmost.sync.guards.brakes import THRESHOLD_CODES
 from medmost.sync.pairs.context import Context
 
-BACK = "MM-GATE-BACK"
+ROLLBACK_CODE = "MM-GATE-BACK"
 """The code of the notification for an automatic rollback. It is resolved when a user changes the stage."""
 
 
@@ -91,7 +91,7 @@ def approve(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str
     return {kind: stage}
 
 
-def possible(tx: Transaction, context: Context, gate: Gate, kind: str) -> list[str]:
+def allowed_stages(tx: Transaction, context: Context, gate: Gate, kind: str) -> list[str]:
     """Return the stages that `ask` would currently accept, most restrictive first."""
     current_share, allowed = _current_stage(tx, kind).share, list[str]()
     for stage in stages_of(kind):
@@ -155,9 +155,9 @@ def _change_stage(
     now, previous = context.clock.now(), _current_stage(tx, kind)
     trial = trials.all_trials(tx).get(kind)
     if stage == trial_of(kind):
-        trial = gates.begin(tx, context, gate, kind, actor)
+        trial = gates.start_round(tx, context, gate, kind, actor)
     elif trial is not None:
-        trials.keep(tx, replace(trial, stage_at=now, reached=max(trial.reached, stage.share)))
+        trials.save(tx, replace(trial, stage_at=now, reached=max(trial.reached, stage.share)))
     kind_stages.set_stage(tx, kind, stage)
     trials.withdraw(tx, kind)
     releasable = [
@@ -168,7 +168,7 @@ def _change_stage(
     brake_checks.release(tx, context, releasable, actor)
     for side in BOTH:
         wakeups.release(tx, side.value, [WaitReason.STAGE])
-    events.add_event(tx, now, "brake-ok", "", kind, BACK)
+    events.add_event(tx, now, "brake-ok", "", kind, ROLLBACK_CODE)
     entry = {"act": "stage.set", "kind": kind, "stage": stage, "from": previous, "actor": actor}
     entry |= {"proposed_by": proposed_by} if proposed_by else {}
     entry |= {"gate": trial.digest} if trial is not None else {}
@@ -176,7 +176,7 @@ def _change_stage(
 
 
 # ---------------------------------------------------------------- automatic transitions
-def must_return(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]:
+def kinds_to_roll_back(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]:
     """Return the kinds that must stop writing, each with the criterion that requires the rollback."""
     stages, reasons = kind_stages.stages(tx), {}
     cutoff = context.clock.now() - gate.patience
@@ -185,28 +185,28 @@ def must_return(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]
             continue
         compared = Count(*comparisons.since(tx, kind, trial.round, trial.stage_at, cutoff))
         reason = rollout.rollback_reason(
-            TrialStatistics(whole=compared, never=trial.never), gates.written(trial)
+            TrialStatistics(whole=compared, never=trial.never), gates.recorded_profile(trial)
         )
         if reason is not None:
             reasons[kind] = str(reason)
     return reasons
 
 
-def go_back(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]:
+def roll_back(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]:
     """Roll the failing kinds back to their trial stage and start new rounds. Return the reasons by kind."""
-    reasons = must_return(tx, context, gate)
+    reasons = kinds_to_roll_back(tx, context, gate)
     for kind, reason in reasons.items():
         now, stage = context.clock.now(), _current_stage(tx, kind)
         kind_stages.set_stage(tx, kind, trial_of(kind))
         trials.withdraw(tx, kind)
-        events.add_event(tx, now, "brake", "", kind, BACK)
+        events.add_event(tx, now, "brake", "", kind, ROLLBACK_CODE)
         entry = {"act": "stage.back", "kind": kind, "stage": trial_of(kind), "from": stage, "why": reason}
         journal.append(tx, context.writer, now, entry | {"gate": trials.all_trials(tx)[kind].digest}, [])
-        gates.begin(tx, context, gate, kind, "medmost")
+        gates.start_round(tx, context, gate, kind, "medmost")
     return reasons
 
 
-def renew(tx: Transaction, context: Context, gate: Gate) -> list[str]:
+def start_needed_rounds(tx: Transaction, context: Context, gate: Gate) -> list[str]:
     """Start the trial rounds that are needed at startup, and return the affected kinds.
 
     A kind gets a new round if its mapping has changed, because results from the previous mapping no longer
@@ -219,9 +219,9 @@ def renew(tx: Transaction, context: Context, gate: Gate) -> list[str]:
         if not stage.compares and stage != Stage.FULL:
             continue
         if trial is None and stage == trial_of(kind):  # the settings selected this stage on first startup
-            gates.begin(tx, context, gate, kind, "settings")
+            gates.start_round(tx, context, gate, kind, "settings")
             started.append(kind)
         elif trial is not None and trial.mapping != kind_hash(mapping.rule):
-            gates.begin(tx, context, gate, kind, "mapping", reached=stage.share)
+            gates.start_round(tx, context, gate, kind, "mapping", reached=stage.share)
             started.append(kind)
     return started

@@ -8,22 +8,22 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import SETTINGS, STATE, WORK
 from medmost.domain.errors import MedmostError
-from medmost.features.common.views import pause_as_asked
+from medmost.features.common.views import apply_pause_form
 from medmost.features.double_entry.schemas import CountEntries
 from medmost.features.double_entry.views import DAYS
 from medmost.features.stages.schemas import ApproveStage, SetStage, ShowGates, ShowStages
-from medmost.web.guards import Asked
+from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 
 @get("/gates/{kind:str}", include_in_schema=False, opt=STATE)
-async def gate(request: Asked, ports: Ports, kind: FromPath[str]) -> Response[str]:
+async def gate(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Response[str]:
     """Show each criterion's threshold and current value, and the errors of medmost and users by day."""
     (gate,) = await ports.run(ShowGates(kind))
     days, fields = [await ports.run(CountEntries(kind, [grouping], DAYS)) for grouping in ("day", "field")]
-    return screen(request, "gate.html", kind=kind, one=gate, days=days, fields=fields)
+    return render_screen(request, "gate.html", kind=kind, one=gate, days=days, fields=fields)
 
 
 @post("/stages/{kind:str}/approve", include_in_schema=False, opt=SETTINGS, status_code=303)
@@ -34,19 +34,19 @@ async def approve(ports: Ports, kind: FromPath[str]) -> Redirect:
 
 
 async def _render_stages(
-    request: Asked, ports: ConsolePorts, error: MedmostError | None = None
+    request: WebRequest, ports: ConsolePorts, error: MedmostError | None = None
 ) -> Response[str]:
     kinds = await ports.run(ShowStages(possible=True))
-    return screen(request, "stages.html", kinds=kinds, trouble=error)
+    return render_screen(request, "stages.html", kinds=kinds, trouble=error)
 
 
 @get("/stages", include_in_schema=False, opt=STATE)
-async def stages(request: Asked, ports: Ports) -> Response[str]:
+async def stages(request: WebRequest, ports: Ports) -> Response[str]:
     return await _render_stages(request, ports)
 
 
 @post("/stages/{kind:str}", include_in_schema=False, opt=SETTINGS, status_code=200)
-async def stage(request: Asked, ports: Ports, kind: FromPath[str]) -> Response[str] | Redirect:
+async def stage(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Response[str] | Redirect:
     """Change or propose a kind's stage. If the change is rejected, show the page again with the error."""
     form = await request.form()
     operation = SetStage(kind=kind, stage=str(form.get("stage", "")))
@@ -58,7 +58,7 @@ async def stage(request: Asked, ports: Ports, kind: FromPath[str]) -> Response[s
 
 
 @post("/stages/{kind:str}/pause", include_in_schema=False, opt=WORK, status_code=303)
-async def pause(request: Asked, ports: Ports, kind: FromPath[str]) -> Redirect:
+async def pause(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Redirect:
     """Pause or resume deliveries for a kind. The name `all` selects every kind."""
-    message_key = await pause_as_asked(request, ports, None if kind == "all" else kind)
+    message_key = await apply_pause_form(request, ports, None if kind == "all" else kind)
     return Redirect(f"/stages?said={message_key}", status_code=303)

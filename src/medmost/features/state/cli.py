@@ -10,9 +10,9 @@ import typer
 from rich.table import Table
 
 from medmost.domain.errors import Fatal
-from medmost.terminal.config import configured
+from medmost.terminal.config import load_command_config
 from medmost.terminal.options import Config
-from medmost.terminal.output import out, say, tell
+from medmost.terminal.output import localized, out, print_localized
 
 if TYPE_CHECKING:
     from medmost.config import Config as Settings
@@ -49,8 +49,10 @@ app = typer.Typer()
 @app.command("move")
 def move(to: str, config: Config = None) -> None:
     """Перенести состояние из файла SQLite в пустую базу PostgreSQL."""
-    moved = _move(configured(config), to)
-    tell(f"Перенесено строк: {moved}. Впишите адрес в state.url", f"{moved} rows moved; now set state.url")
+    moved = _move(load_command_config(config), to)
+    print_localized(
+        f"Перенесено строк: {moved}. Впишите адрес в state.url", f"{moved} rows moved; now set state.url"
+    )
 
 
 def _move(config: Settings, to: str) -> int:
@@ -85,8 +87,8 @@ def restored(config: Config = None) -> None:
     """После pg_restore: первый проход сравнит всё заново, прежние номера пар не повторятся."""
     import asyncio
 
-    asyncio.run(_restored(configured(config)))
-    tell("Готово: запускайте medmost run", "done: start medmost run")
+    asyncio.run(_restored(load_command_config(config)))
+    print_localized("Готово: запускайте medmost run", "done: start medmost run")
 
 
 async def _restored(config: Settings) -> None:
@@ -114,11 +116,11 @@ def size(
 
     from medmost.store.sizes import sizes
 
-    found = asyncio.run(_look(configured(config), sizes))
+    found = asyncio.run(_look(load_command_config(config), sizes))
     if as_json:
         out.print_json(msgspec.json.encode(found).decode())
         return
-    table = Table("", say("строк", "rows"), say("МБ", "MB"), box=None)
+    table = Table("", localized("строк", "rows"), localized("МБ", "MB"), box=None)
     for name, table_size in found.items():
         table.add_row(name, f"{table_size.rows:,}".replace(",", " "), f"{table_size.bytes / 1e6:.1f}")
     out.print(table)
@@ -139,7 +141,7 @@ def retention(
 
     from medmost.store.retention import review
 
-    settings = configured(config)
+    settings = load_command_config(config)
     found = asyncio.run(
         _look(settings, partial(review, days=msgspec.to_builtins(settings.keep), now=time.time()))
     )
@@ -147,18 +149,18 @@ def retention(
         out.print_json(msgspec.json.encode(found).decode())
         return
     headers = (
-        say("дней", "days"),
-        say("строк", "rows"),
-        say("МБ", "MB"),
-        say("удалится", "goes now"),
-        say("настройка", "setting"),
+        localized("дней", "days"),
+        localized("строк", "rows"),
+        localized("МБ", "MB"),
+        localized("удалится", "goes now"),
+        localized("настройка", "setting"),
     )
     table = Table("", *headers, box=None)
     for entry in found:
-        days = str(entry.days) if entry.setting or entry.days else say("свой срок", "its own day")
+        days = str(entry.days) if entry.setting or entry.days else localized("свой срок", "its own day")
         rows, over = (f"{number:,}".replace(",", " ") for number in (entry.rows, entry.over))
         setting = f"keep.{entry.setting}" if entry.setting else "–"
-        table.add_row(say(*TITLES[entry.name]), days, rows, f"{entry.bytes / 1e6:.1f}", over, setting)
+        table.add_row(localized(*TITLES[entry.name]), days, rows, f"{entry.bytes / 1e6:.1f}", over, setting)
     out.print(table)
 
 
@@ -181,10 +183,10 @@ async def _look(config: Settings, look: Callable[[Transaction], T]) -> T:
 
 
 def print_restored(result: Restored) -> None:
-    kept = result.kept or say("не было", "there was none")
-    tell(f"Восстановлено. Прежняя база: {kept}", f"Restored. The former state: {kept}")
+    kept = result.kept or localized("не было", "there was none")
+    print_localized(f"Восстановлено. Прежняя база: {kept}", f"Restored. The former state: {kept}")
     if result.revoked is None:
-        tell(
+        print_localized(
             "Прежняя база не читается. До запуска отзовите согласия, отозванные после копии: "
             "medmost link list, medmost link revoke",
             "The former state cannot be read. Before you start, "
@@ -192,5 +194,7 @@ def print_restored(result: Restored) -> None:
             "medmost link list, medmost link revoke",
         )
     elif result.revoked:
-        tell(f"Перенесено отзывов согласия: {result.revoked}", f"Withdrawals kept: {result.revoked}")
-    tell("Дальше: medmost sync, затем medmost audit", "Next: medmost sync, then medmost audit")
+        print_localized(
+            f"Перенесено отзывов согласия: {result.revoked}", f"Withdrawals kept: {result.revoked}"
+        )
+    print_localized("Дальше: medmost sync, затем medmost audit", "Next: medmost sync, then medmost audit")

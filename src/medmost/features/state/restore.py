@@ -19,7 +19,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.crypto.data_keys import DataKeys
 from medmost.domain.errors import Fatal
 from medmost.features.keys.key_file import KeyFile
-from medmost.files.access import hand_over, reason, unusable
+from medmost.files.access import inherit_owner, reason, to_file_error
 from medmost.mapping import load_mappings
 from medmost.store import key_ring, settings
 from medmost.store.backends.sqlite_errors import by_its_own_means, file_trouble
@@ -73,10 +73,12 @@ def restore_state(config: Config, backup: Path) -> Restored:
                 connection.execute("BEGIN IMMEDIATE")
                 present = cipher_of(config)
                 cipher = _opened(connection, [present, *map(Cipher, _former_keys(config))])
-                key_ring.adopt(connection, cipher, present.outside, _keys_of(config, state), time.time())
+                key_ring.rewrap_restored_keys(
+                    connection, cipher, present.outside, _keys_of(config, state), time.time()
+                )
                 connection.executemany("INSERT OR IGNORE INTO erased_mark (mark) VALUES (?)", erased)
                 if erased:
-                    key_ring.count_change(connection)
+                    key_ring.increment_version(connection)
                 revoked = make_ready(connection, config, ended)
                 connection.execute("COMMIT")
             kept = _set_aside(state)
@@ -104,9 +106,9 @@ def _copy(backup: Path, fresh: Path) -> None:
                 continue
             shutil.copyfile(source, target)
             target.chmod(0o600)
-            hand_over(target)
+            inherit_owner(target)
     except OSError as error:
-        storage_error = unusable(error)
+        storage_error = to_file_error(error)
         if storage_error is None:
             raise
         raise storage_error from error
@@ -139,7 +141,7 @@ def _opened(connection: sqlite3.Connection, ciphers: Sequence[Cipher]) -> Cipher
                 raise
         else:
             return cipher
-    raise key_ring.other_key()
+    raise key_ring.wrong_key_error()
 
 
 def _former_keys(config: Config) -> list[bytes]:

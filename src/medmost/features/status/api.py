@@ -8,17 +8,17 @@ from litestar import get
 from litestar.params import FromPath, QueryParameter
 
 from medmost.features.status.schemas import ShowMark, ShowTraffic, Traffic
-from medmost.web.guards import Asked
+from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
-from medmost.web.responses import described
+from medmost.web.responses import route_options
 
 
-@get("/api/v1/traffic", security=[], **described(ShowTraffic, "status"))
-async def traffic(request: Asked, ports: Ports) -> Traffic:
+@get("/api/v1/traffic", security=[], **route_options(ShowTraffic, "status"))
+async def traffic(request: WebRequest, ports: Ports) -> Traffic:
     return await ports.run(ShowTraffic(request.query_params.get("span")))
 
 
-@get("/api/v1/marks/{of:str}", **described(ShowMark, "status", by_itself=True))
+@get("/api/v1/marks/{of:str}", **route_options(ShowMark, "status", by_itself=True))
 async def mark(
     ports: Ports, of: FromPath[str], pair: Annotated[int | None, QueryParameter(ge=0, le=2**53)] = None
 ) -> dict[str, str]:

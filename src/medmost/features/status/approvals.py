@@ -5,7 +5,7 @@ from __future__ import annotations
 from medmost.domain.record import Side
 from medmost.features.insurance.results import DIFFERS
 from medmost.features.stages import pause_store
-from medmost.features.stages.pause_store import pause_told
+from medmost.features.stages.pause_store import pause_details
 from medmost.i18n.names import iso
 from medmost.operations.base import Attention
 from medmost.store.channels import policy_checks
@@ -15,7 +15,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.engine.mapping_amendments import amendments
 
 
-def standing_acts(tx: Transaction) -> list[Attention]:
+def pending_attention_items(tx: Transaction) -> list[Attention]:
     """Return an `Attention` item for each pause and pending approval, and one for all policy mismatches.
 
     In an approval, `by` is the proposer, `since` is the time of the proposal, and `page` is the console page
@@ -24,13 +24,13 @@ def standing_acts(tx: Transaction) -> list[Attention]:
     items: list[Attention] = []
     for pause in pause_store.standing(tx).values():
         scope: Attention = {"system": pause.of} if pause.of in tuple(Side) else {"kind": pause.of}
-        items.append({"what": "paused", **scope, **pause_told(pause)})  # type: ignore[typeddict-item]  # all keys are valid
+        items.append({"what": "paused", **scope, **pause_details(pause)})  # type: ignore[typeddict-item]  # all keys are valid
     proposed = [("/bulk", by, at) for by, at in bulk_proposals.waiting(tx)]
     proposed += [
         ("/stages", proposal.proposed_by, proposal.proposed_at) for proposal in trials.proposals(tx).values()
     ]
     proposed += [
-        ("/mappings", "", version.seen_at) for version in mapping_versions.known(tx, "waiting").values()
+        ("/mappings", "", version.seen_at) for version in mapping_versions.in_state(tx, "waiting").values()
     ]
     proposed += [
         ("/mappings", amendment.by, amendment.at) for amendment in amendments(tx) if not amendment.holds

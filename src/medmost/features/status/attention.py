@@ -18,7 +18,7 @@ from medmost.operations.base import Attention
 CRITICAL, SERIOUS, MINOR = "critical", "serious", "minor"
 
 
-GRAVITY: Final = {
+SEVERITY: Final = {
     "approval": SERIOUS,
     "proposed": MINOR,
     "outage": CRITICAL,
@@ -44,7 +44,7 @@ serious, and the rest are minor.
 """
 
 
-PLACES: Final = {
+PAGES: Final = {
     "outage": "/systems",
     "certificate": "/systems",
     "stale": "/schedule",
@@ -67,11 +67,11 @@ PLACES: Final = {
 BY_KIND: Final = ("conflict", "dead", "invalid", "ambiguous", "refused", "quarantined", "duplicate")
 
 
-NAMED: Final = 12
+MAX_LISTED_PARTS: Final = 12
 """The maximum number of parts listed for a concern. Additional parts are only counted."""
 
 
-CERTIFICATE_SHORT: Final = 30
+CERTIFICATE_WARNING_DAYS: Final = 30
 
 
 _SEVERITY_ORDER: Final = (CRITICAL, SERIOUS, MINOR)
@@ -111,7 +111,7 @@ class Concern(msgspec.Struct, frozen=True, kw_only=True):
     page: str
 
 
-def addressed(attention: Iterable[Attention], me: SignedInUser | None) -> list[Attention]:
+def filter_for_user(attention: Iterable[Attention], me: SignedInUser | None) -> list[Attention]:
     """Adapt the items to the current user.
 
     An approval that this user cannot give is changed to `proposed`. If no user is signed in, as on a wall
@@ -149,7 +149,7 @@ def concerns(
     grouped = [
         _build_concern(what, code, note, items, lang, titles) for (what, code, note), items in groups.items()
     ]
-    positions = {what: position for position, what in enumerate(GRAVITY)}
+    positions = {what: position for position, what in enumerate(SEVERITY)}
     return sorted(
         grouped,
         key=lambda concern: (
@@ -175,7 +175,7 @@ def _items_from_status(status: Mapping[str, Any]) -> list[Attention]:
             )
         items += [{"what": "paused", "system": system}] if system_status.get("paused") else []
         days = system_status.get("certificate_days")
-        if days is not None and days <= CERTIFICATE_SHORT:
+        if days is not None and days <= CERTIFICATE_WARNING_DAYS:
             code = next(code for max_days, code in _CERTIFICATE_CODES if days <= max_days)
             items.append({"what": "certificate", "code": code, "system": system})
     for kind, kind_status in status.get("kinds", {}).items():
@@ -193,7 +193,7 @@ def _build_concern(
 ) -> Concern:
     labels = TEXTS[lang]
     category = what if f"what_{what}" in labels else "other"
-    page = PLACES.get(category, "")
+    page = PAGES.get(category, "")
     counts: dict[tuple[str, str], int] = {}
     for part in (_build_part(item, category, page, lang, titles) for item in items):
         counts[part.name, part.page] = counts.get((part.name, part.page), 0) + part.count
@@ -201,12 +201,12 @@ def _build_concern(
     times = [time for item in items if (time := parse(item.get("since")))]
     return Concern(
         what=category,
-        gravity=GRAVITY.get(category, SERIOUS),
+        gravity=SEVERITY.get(category, SERIOUS),
         label=labels[f"what_{category}"],
         code=mask(code),
         count=sum(item.get("count", 1) for item in items),
-        parts=parts[:NAMED],
-        more=len(parts[NAMED:]),
+        parts=parts[:MAX_LISTED_PARTS],
+        more=len(parts[MAX_LISTED_PARTS:]),
         note=note,
         since=f"{min(times).astimezone(MOSCOW):%d.%m %H:%M}" if times else "",
         advice=labels[f"do_{category}"],

@@ -24,7 +24,7 @@ if TYPE_CHECKING:  # `medmost status` reads the database without importing the e
     from medmost.sync.engine.engine import Engine
 
 STATES = tuple(state for state in PairState if state != PairState.CLOSED)
-NAMED = (
+LISTED_STATES = (
     PairState.CONFLICT,
     PairState.INVALID,
     PairState.FOREIGN,
@@ -32,8 +32,8 @@ NAMED = (
     PairState.AMBIGUOUS,
     PairState.QUARANTINED,
 )
-NAMED_LIMIT = 1000
-FOR_CHECKS = ("environment", "overloaded", "trouble")
+MAX_LISTED_RECORDS = 1000
+CHECK_ONLY_FIELDS = ("environment", "overloaded", "trouble")
 """The fields of `Health` that only `medmost check` uses."""
 
 
@@ -70,9 +70,9 @@ def kinds_status(
 
 def _refs_by_state(tx: Transaction, kind: str) -> dict[str, list[dict[str, str | None]]]:
     refs: dict[str, list[dict[str, str | None]]] = {}
-    for state in NAMED:
+    for state in LISTED_STATES:
         query = "SELECT g_ref, e_ref FROM pair WHERE kind = ? AND state = ? ORDER BY id LIMIT ?"
-        rows = tx.execute(query, (kind, state, NAMED_LIMIT)).fetchall()
+        rows = tx.execute(query, (kind, state, MAX_LISTED_RECORDS)).fetchall()
         if rows:
             refs[state.value] = [{"gosuslugi": g_ref, "emias": e_ref} for g_ref, e_ref in rows]
     return refs
@@ -108,7 +108,7 @@ def _iso(at: float) -> str:
     return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def state_status(
+def stored_status(
     tx: Transaction, kinds: Iterable[str], now: float, next_poll: Mapping[str, float]
 ) -> dict[str, Any]:
     """Return the `Status` fields that come from the database, and the paused systems under `paused`."""
@@ -124,21 +124,21 @@ def state_status(
 
 
 async def status(engine: Engine) -> dict[str, Any]:
-    """Return the result of `present_status` as built-in types, for pages and metrics."""
-    fields: dict[str, Any] = to_builtins(await present_status(engine))
+    """Return the result of `current_status` as built-in types, for pages and metrics."""
+    fields: dict[str, Any] = to_builtins(await current_status(engine))
     return fields
 
 
-async def present_status(engine: Engine) -> Status:
-    """Return the complete current status of an engine (see `whole_status`)."""
+async def current_status(engine: Engine) -> Status:
+    """Return the complete current status of an engine (see `build_status`)."""
     context = engine.context
     now = context.clock.now()
     next_poll: dict[str, float] = {}
     for (_, kind), at in engine.next_poll.items():
         next_poll[kind] = min(at, next_poll.get(kind, at))
     stale = engine.freshness.stale.copy()
-    state = await engine.database.read(lambda tx: state_status(tx, context.mappings, now, next_poll))
-    return whole_status(
+    state = await engine.database.read(lambda tx: stored_status(tx, context.mappings, now, next_poll))
+    return build_status(
         state,
         {side: system.health() for side, system in engine.systems.items()},
         away={side for side in BOTH if not engine.reachable[side]},
@@ -148,7 +148,7 @@ async def present_status(engine: Engine) -> Status:
     )
 
 
-def whole_status(
+def build_status(
     state: dict[str, Any],
     systems: Mapping[Side, Health],
     *,
@@ -157,7 +157,7 @@ def whole_status(
     stale: Collection[tuple[Side, str]] = (),
     queue: dict[str, str | None] | None = None,
 ) -> Status:
-    """Combine the result of `state_status` with the health of the systems.
+    """Combine the result of `stored_status` with the health of the systems.
 
     The status is `healthy` if both systems are reachable and there are no dead letters, safety stops or held
     fields.
@@ -167,7 +167,9 @@ def whole_status(
     paused = state.pop("paused")
     system_statuses = {}
     for side, health in systems.items():
-        fields = {name: value for name, value in structs.asdict(health).items() if name not in FOR_CHECKS}
+        fields = {
+            name: value for name, value in structs.asdict(health).items() if name not in CHECK_ONLY_FIELDS
+        }
         fields["reachable"] = health.reachable and side not in away
         system_statuses[side.value] = SystemStatus(
             **fields, paused=side.value in paused, maintenance=side in maintenance

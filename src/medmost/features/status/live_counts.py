@@ -42,12 +42,12 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
             "conflicts": conflicts.count(tx, "open", kinds),
             "waiting": state_counts.count(tx, "pair", FOR_A_PERSON, kinds),
             "dead": deliveries.count_dead(tx),
-            "entries": comparisons.count(tx, review.OPEN, request.organization),
+            "entries": comparisons.count(tx, review.OPEN_VERDICTS, request.organization),
             "documents": documents.count_unsigned(tx),
             "brakes": len(brakes.standing(tx)),
             "bulk": len(bulk_proposals.waiting(tx)),
             "stages": len(trials.proposals(tx)),
-            "mappings": len(mapping_versions.known(tx, "waiting"))
+            "mappings": len(mapping_versions.in_state(tx, "waiting"))
             + len({amendment.kind for amendment in amendments(tx) if not amendment.holds}),
         }
 
@@ -60,7 +60,7 @@ async def show_mark(app: App, request: ShowMark) -> str:
 
     def query(tx: Transaction) -> str:
         if pair.isascii() and pair.isdigit():
-            return journal.last_of(tx, int(pair))
+            return journal.pair_version(tx, int(pair))
         if request.of == "dead":
             totals = [deliveries.count_dead(tx)]
         else:

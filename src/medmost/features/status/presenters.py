@@ -20,17 +20,20 @@ from medmost.i18n.texts import TEXTS, stage_name
 from medmost.logging import mask
 from medmost.operations.base import Attention
 
-HELD: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
+REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
 """The pair states that need an operator's decision."""
 
 
-ASIDE: Final = ("no_consent", "foreign")
+EXCLUDED_STATES: Final = ("no_consent", "foreign")
 
 
 DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")
 
 
-TOKEN_SHORT, CERTIFICATE_SHORT = 60, 30  # warn if fewer seconds (token) or days (certificate) remain
+TOKEN_WARNING_SECONDS, CERTIFICATE_WARNING_DAYS = (
+    60,
+    30,
+)  # warn if fewer seconds (token) or days (certificate) remain
 
 
 class SystemView(msgspec.Struct, frozen=True, kw_only=True):
@@ -78,7 +81,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     reasons: list[str]
 
 
-def view_of(
+def build_overview(
     status: Mapping[str, Any],
     attention: Sequence[Attention],
     reasons: Sequence[str],
@@ -154,14 +157,14 @@ def _system_view(side: str, status: Mapping[str, Any], now: datetime, lang: Lang
         (
             labels["token"],
             labels["no_token"] if token is None else duration(token, lang),
-            token is None or token < TOKEN_SHORT,
+            token is None or token < TOKEN_WARNING_SECONDS,
         ),
         (labels["calls"], number(status.get("calls_per_minute") or 0, lang), False),
     ]
     facts += _maintenance_and_retry_facts(status, lang)
     if days is not None:
         remaining = duration(days * 86400, lang)
-        facts.append((labels["certificate"], remaining, days < CERTIFICATE_SHORT))
+        facts.append((labels["certificate"], remaining, days < CERTIFICATE_WARNING_DAYS))
     warning = status.get("warning_en" if lang == "en" else "warning")
     if not warning and status.get("signer") == "ecdsa":
         warning = labels["ecdsa"]
@@ -189,12 +192,14 @@ def _maintenance_and_retry_facts(status: Mapping[str, Any], lang: Lang) -> list[
 def _kind_view(name: str, status: Mapping[str, Any], lang: Lang, titles: Titles) -> KindView:
     labels = TEXTS[lang]
     pairs, in_sync = int(status.get("pairs", 0)), int(status.get("level", 0))
-    excluded = sum(int(status.get(state, 0)) for state in ASIDE)
+    excluded = sum(int(status.get(state, 0)) for state in EXCLUDED_STATES)
     exchanged = pairs - excluded  # foreign records and records without consent are not synchronized
     tenths = in_sync * 1000 // exchanged if exchanged > 0 else 1000  # round down, so 100% means all
     percent = f"{tenths // 10},{tenths % 10}" if lang == "ru" else f"{tenths // 10}.{tenths % 10}"
     held = [
-        (state, labels[f"what_{state}"], int(status.get(state, 0))) for state in HELD if status.get(state)
+        (state, labels[f"what_{state}"], int(status.get(state, 0)))
+        for state in REVIEW_STATES
+        if status.get(state)
     ]
     return KindView(
         name=name,

@@ -6,10 +6,10 @@ import asyncio
 
 from medmost.app import App
 from medmost.domain.record import Side
-from medmost.features.common.service import known_kinds
+from medmost.features.common.service import resolve_kinds
 from medmost.features.links.bulk_import import link_waiting
-from medmost.features.stages.monitor import Trials
-from medmost.features.status.collect import present_status
+from medmost.features.stages.monitor import TrialMonitor
+from medmost.features.status.collect import current_status
 from medmost.features.status.schemas import ShowStatus, Status, Synced, SyncNow
 from medmost.operations.progress import Progress
 from medmost.store.records import deliveries
@@ -20,14 +20,14 @@ async def show_status(app: App, _: ShowStatus) -> Status:
     """Return the current status (see `collect`)."""
     if not app.engine.running:  # neither system has been called yet, so check that they are reachable
         await asyncio.gather(*(system.probe() for system in app.systems.values()))
-    return await present_status(app.engine)
+    return await current_status(app.engine)
 
 
 async def sync_now(app: App, request: SyncNow, progress: Progress) -> Synced:
     """Poll both systems immediately, then deliver until the engine is idle."""
-    poll_results = await app.engine.poll_once(known_kinds(app, request.kind))
+    poll_results = await app.engine.poll_once(resolve_kinds(app, request.kind))
     await link_waiting(app)
-    await Trials(app.engine, app.config.gate).look()
+    await TrialMonitor(app.engine, app.config.gate).look()
     return await deliver_all(app, poll_results, progress)
 
 
@@ -69,4 +69,4 @@ async def deliver_all(
         f"{kind} {side}": result.error.code for (side, kind), result in poll_results.items() if result.error
     }
     read = sum(result.read for result in poll_results.values())
-    return Synced(read=read, errors=errors, status=await present_status(app.engine))
+    return Synced(read=read, errors=errors, status=await current_status(app.engine))

@@ -13,8 +13,8 @@ from medmost.store.history.incidents import Trouble
 from medmost.store.transaction import Transaction
 
 HOUR = 3600.0
-MOST_TROUBLES, MOST_ACTS = 200, 10_000
-NO_WORK = ("sign-in", "sign-in.refused", "sign-out")
+MAX_INCIDENTS, MAX_ACTIONS = 200, 10_000
+IGNORED_ACTIONS = ("sign-in", "sign-in.refused", "sign-out")
 
 
 async def show_shift(app: App, request: ShowShift) -> ShiftReport:
@@ -23,14 +23,14 @@ async def show_shift(app: App, request: ShowShift) -> ShiftReport:
     since = now - request.hours * HOUR
 
     def query(tx: Transaction) -> ShiftReport:
-        recent_incidents = incidents.since(tx, since, MOST_TROUBLES + 1)
-        entries = journal.by_people(tx, since, MOST_ACTS + 1)
+        recent_incidents = incidents.since(tx, since, MAX_INCIDENTS + 1)
+        entries = journal.with_actor(tx, since, MAX_ACTIONS + 1)
         return ShiftReport(
             since=since,
             until=now,
-            troubles=[_report_incident(app, incident) for incident in recent_incidents[:MOST_TROUBLES]],
-            acts=_count_actions(entries[:MOST_ACTS]),
-            more=len(recent_incidents) > MOST_TROUBLES or len(entries) > MOST_ACTS,
+            troubles=[_report_incident(app, incident) for incident in recent_incidents[:MAX_INCIDENTS]],
+            acts=_count_actions(entries[:MAX_ACTIONS]),
+            more=len(recent_incidents) > MAX_INCIDENTS or len(entries) > MAX_ACTIONS,
         )
 
     return await app.database.read(query)
@@ -45,7 +45,7 @@ def _count_actions(entries: list[str]) -> list[PersonsActs]:
     """Count the journal entries by user and action, most recent first. Sign-ins and sign-outs are ignored."""
     actions: dict[tuple[str, str], PersonsActs] = {}
     for entry in map(orjson.loads, entries):
-        if entry["act"] in NO_WORK:
+        if entry["act"] in IGNORED_ACTIONS:
             continue
         action = actions.get((entry["actor"], entry["act"]))
         if action is None:

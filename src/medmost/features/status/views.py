@@ -13,30 +13,30 @@ from litestar.params import FromPath, QueryParameter
 from litestar.response import ServerSentEvent
 from litestar.response.sse import ServerSentEventMessage
 
-from medmost.auth.roles import BY_ITSELF, STATE, Right, SignedInUser
-from medmost.features.common.views import mark_of
-from medmost.features.status.attention import addressed
-from medmost.features.status.presenters import View, view_of
+from medmost.auth.roles import AUTO_REFRESH, STATE, Right, SignedInUser
+from medmost.features.common.views import fingerprint_of
+from medmost.features.status.attention import filter_for_user
+from medmost.features.status.presenters import View, build_overview
 from medmost.features.status.schemas import ShowCounts, ShowShift
 from medmost.i18n.names import Lang
 from medmost.i18n.texts import TEXTS
-from medmost.web.guards import Asked, page_language, signed_in
+from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.params import Ports
-from medmost.web.ports import ConsolePorts, told
-from medmost.web.rendering import page, rendered, screen
+from medmost.web.ports import ConsolePorts, maybe_await
+from medmost.web.rendering import page, render_screen, render_template
 
-EVERY: Final = 2.0  # seconds between server-sent updates
+UPDATE_INTERVAL_SECONDS: Final = 2.0  # seconds between server-sent updates
 
 
 TONES: Final = {"all_paused": "bad", "unhealthy": "bad", "partly_paused": "busy"}
 """The color for each health state. It applies to every console page and its browser tab."""
 
 
-COUNTED: Final = ("conflicts", "waiting", "dead", "documents", "entries", "brakes")
+COUNTED_PAGES: Final = ("conflicts", "waiting", "dead", "documents", "entries", "brakes")
 """The menu entries that display the number of items waiting for any user."""
 
 
-APPROVED: Final = ("/bulk", "/stages", "/mappings")
+APPROVAL_PAGES: Final = ("/bulk", "/stages", "/mappings")
 """The menu entries that display the number of proposals that the current user can approve."""
 
 
@@ -50,36 +50,38 @@ Hours = Annotated[float, QueryParameter(gt=0, le=744)]
 async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> View:
     """Return the overview, restricted to the information that the user may see."""
     status = await ports.status()
-    attention, reasons = await told(ports.attention()), await told(ports.ready())
-    return view_of(status, addressed(attention, me), reasons, datetime.now(UTC), lang, ports.titles)
+    attention, reasons = await maybe_await(ports.attention()), await maybe_await(ports.ready())
+    return build_overview(
+        status, filter_for_user(attention, me), reasons, datetime.now(UTC), lang, ports.titles
+    )
 
 
 @get("/", include_in_schema=False, opt=STATE)
-async def home(request: Asked, ports: Ports) -> Response[str]:
-    return screen(
+async def home(request: WebRequest, ports: Ports) -> Response[str]:
+    return render_screen(
         request,
         "home.html",
-        view=await overview(ports, page_language(request), signed_in(request)),
+        view=await overview(ports, page_language(request), optional_user(request)),
         support=ports.support,
     )
 
 
 @get("/wall", include_in_schema=False, opt={"right": Right.OPEN})
-async def wall(request: Asked, ports: Ports) -> Response[str]:
+async def wall(request: WebRequest, ports: Ports) -> Response[str]:
     """Show the overview for a wall display. It requires no sign-in and identifies no records."""
     return page("wall.html", page_language(request), view=await overview(ports, page_language(request), None))
 
 
 @get("/shift", include_in_schema=False, opt=STATE)
-async def shift(request: Asked, ports: Ports, hours: Hours = 12.0) -> Response[str]:
-    view = await overview(ports, page_language(request), signed_in(request))
-    return screen(
+async def shift(request: WebRequest, ports: Ports, hours: Hours = 12.0) -> Response[str]:
+    view = await overview(ports, page_language(request), optional_user(request))
+    return render_screen(
         request, "shift.html", view=view, report=await ports.run(ShowShift(hours)), hours=hours, spans=SPANS
     )
 
 
 @get("/events", include_in_schema=False, opt={"right": Right.OPEN})
-async def events(request: Asked, ports: Ports) -> ServerSentEvent:
+async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
     """Stream the overview until the browser disconnects.
 
     The stream continues after the session expires, so that it can be used on a wall display.
@@ -92,35 +94,35 @@ async def events(request: Asked, ports: Ports) -> ServerSentEvent:
             view = await overview(ports, lang, me)
             for part in ("now", "kinds"):
                 yield ServerSentEventMessage(
-                    event=part, data=rendered(f"{part}.html", lang, view=view, me=me)
+                    event=part, data=render_template(f"{part}.html", lang, view=view, me=me)
                 )
-            await asyncio.sleep(EVERY)
+            await asyncio.sleep(UPDATE_INTERVAL_SECONDS)
 
     return ServerSentEvent(stream())
 
 
-@get("/events/{of:str}", include_in_schema=False, opt=BY_ITSELF)
-async def changes(request: Asked, ports: Ports, of: FromPath[str]) -> ServerSentEvent:
+@get("/events/{of:str}", include_in_schema=False, opt=AUTO_REFRESH)
+async def changes(request: WebRequest, ports: Ports, of: FromPath[str]) -> ServerSentEvent:
     """Stream a fingerprint of the page's data. The browser reloads the page when the fingerprint changes."""
     token, pair = request.cookies.get(ports.gate.cookie, ""), request.query_params.get("pair", "")
 
     async def stream() -> AsyncIterator[ServerSentEventMessage]:
         while await ports.gate.who(token, person=False) is not None:
-            yield ServerSentEventMessage(event="mark", data=await mark_of(ports, of, pair))
-            await asyncio.sleep(EVERY)
+            yield ServerSentEventMessage(event="mark", data=await fingerprint_of(ports, of, pair))
+            await asyncio.sleep(UPDATE_INTERVAL_SECONDS)
 
     return ServerSentEvent(stream())
 
 
-@get("/counts", include_in_schema=False, opt=BY_ITSELF)
-async def counts(request: Asked, ports: Ports) -> dict[str, Any]:
+@get("/counts", include_in_schema=False, opt=AUTO_REFRESH)
+async def counts(request: WebRequest, ports: Ports) -> dict[str, Any]:
     """Return the count for each menu entry and the overall health, which every open tab displays."""
-    me = signed_in(request)
+    me = optional_user(request)
     by_list = await ports.run(ShowCounts(me.organization if me is not None else ""))
     health = (await overview(ports, page_language(request), me)).health
-    attention = addressed(await told(ports.attention()), me)
+    attention = filter_for_user(await maybe_await(ports.attention()), me)
     approvals = Counter(item["page"] for item in attention if item.get("what") == "approval")
     tone = TONES.get(health, "")
     exchange = {"tone": tone, "word": TEXTS[page_language(request)][health] if tone else ""}
-    by_page = {f"/{name}": by_list.get(name, 0) for name in COUNTED}
-    return by_page | {page: approvals[page] for page in APPROVED} | {"exchange": exchange}
+    by_page = {f"/{name}": by_list.get(name, 0) for name in COUNTED_PAGES}
+    return by_page | {page: approvals[page] for page in APPROVAL_PAGES} | {"exchange": exchange}

@@ -14,9 +14,9 @@ from medmost.auth.roles import OWN, RIGHTS, Right, Role, SignedInUser
 from medmost.domain.errors import Fatal
 from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, SetPassword, SetRole
 from medmost.operations.base import Short
-from medmost.web.guards import Asked, address_of
-from medmost.web.params import Ports, asker
-from medmost.web.responses import PROBLEMS, answers, described
+from medmost.web.guards import WebRequest, client_address
+from medmost.web.params import Ports, current_user
+from medmost.web.responses import PROBLEMS, response_specs, route_options
 
 
 class SignIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -75,10 +75,12 @@ class Session(msgspec.Struct, kw_only=True):
     opt={"right": Right.OPEN},
     status_code=201,
     security=[],
-    responses=answers(Session, 201),
+    responses=response_specs(Session, 201),
 )
-async def begin(request: Asked, ports: Ports, data: JSONBody[SignIn]) -> dict[str, Any]:
-    token = await ports.gate.sign_in(data.name.strip().lower(), data.password, address_of(request), data.code)
+async def begin(request: WebRequest, ports: Ports, data: JSONBody[SignIn]) -> dict[str, Any]:
+    token = await ports.gate.sign_in(
+        data.name.strip().lower(), data.password, client_address(request), data.code
+    )
     user = await ports.gate.who(token) if token else None
     if user is None:
         raise Fatal("MM-WEB-PASSWORD", "Имя или пароль не подходят", "incorrect username or password")
@@ -90,10 +92,10 @@ async def begin(request: Asked, ports: Ports, data: JSONBody[SignIn]) -> dict[st
     tags=["session"],
     summary="Get the current user and permissions.",
     opt=OWN,
-    responses=answers(Session),
+    responses=response_specs(Session),
 )
-async def present(request: Asked) -> dict[str, Any]:
-    return _session(asker(request))
+async def present(request: WebRequest) -> dict[str, Any]:
+    return _session(current_user(request))
 
 
 @post(
@@ -102,12 +104,14 @@ async def present(request: Asked) -> dict[str, Any]:
     summary="Reauthenticate before a sensitive action.",
     opt=OWN,
     status_code=200,
-    responses=answers(Session),
+    responses=response_specs(Session),
 )
-async def prove(request: Asked, ports: Ports, data: JSONBody[Password]) -> dict[str, Any]:
-    if not await ports.gate.prove(asker(request), data.password, address_of(request), data.code):
+async def prove(request: WebRequest, ports: Ports, data: JSONBody[Password]) -> dict[str, Any]:
+    if not await ports.gate.reauthenticate(
+        current_user(request), data.password, client_address(request), data.code
+    ):
         raise Fatal("MM-WEB-PASSWORD", "Имя или пароль не подходят", "incorrect username or password")
-    return _session(asker(request)) | {"fresh": True}
+    return _session(current_user(request)) | {"fresh": True}
 
 
 @post(
@@ -118,15 +122,15 @@ async def prove(request: Asked, ports: Ports, data: JSONBody[Password]) -> dict[
     status_code=204,
     responses=PROBLEMS,
 )
-async def explain(request: Asked, ports: Ports, data: JSONBody[Reason]) -> None:
-    await ports.gate.explain_reading(asker(request), data.reason)
+async def explain(request: WebRequest, ports: Ports, data: JSONBody[Reason]) -> None:
+    await ports.gate.record_view_reason(current_user(request), data.reason)
 
 
 @delete(
     "/api/v1/session", tags=["session"], summary="Sign out.", opt=OWN, status_code=204, responses=PROBLEMS
 )
-async def end(request: Asked, ports: Ports) -> None:
-    await ports.gate.sign_out(asker(request))
+async def end(request: WebRequest, ports: Ports) -> None:
+    await ports.gate.sign_out(current_user(request))
 
 
 def _session(user: SignedInUser) -> dict[str, Any]:
@@ -135,14 +139,14 @@ def _session(user: SignedInUser) -> dict[str, Any]:
 
 
 # ---------------------------------------------------------------- users
-@post("/api/v1/users", status_code=201, **described(AddUser, "users", grave=True))
+@post("/api/v1/users", status_code=201, **route_options(AddUser, "users", grave=True))
 async def user_add(ports: Ports, data: JSONBody[NewUser]) -> dict[str, str]:
     return await ports.run(AddUser(**structs.asdict(data)))
 
 
 @put(
     "/api/v1/users/{name:str}",
-    **described(
+    **route_options(
         SetRole, "users", "Change a user's role or password, or disable or enable the user.", grave=True
     ),
 )

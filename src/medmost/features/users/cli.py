@@ -10,9 +10,9 @@ import typer
 from medmost.auth.roles import Role
 from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, ListUsers, SetPassword, SetRole
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, table, words
+from medmost.terminal.formatting import at, table, translations
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import err, out, say, tell
+from medmost.terminal.output import err, localized, out, print_localized
 
 app = typer.Typer()
 
@@ -82,27 +82,29 @@ def list_(config: Config = None, json: Json = False) -> None:
 def _prompt_role(name: str) -> str:
     """Prompt for a role. Without a terminal, use `viewer` and explain on stderr how to change it."""
     if sys.stdin.isatty():
-        return str(typer.prompt(f"{say('Роль', 'Role')} ({', '.join(Role)})", default=Role.VIEWER.value))
+        return str(
+            typer.prompt(f"{localized('Роль', 'Role')} ({', '.join(Role)})", default=Role.VIEWER.value)
+        )
     ru = f"Роль не указана: {name} может только смотреть (viewer). Другую даст medmost user role {name} РОЛЬ"
     en = f"No role specified: {name} is read-only (viewer). To change it: medmost user role {name} ROLE"
-    err.print(say(ru, en))
+    err.print(localized(ru, en))
     return Role.VIEWER.value
 
 
 def _read_password() -> str:
     if sys.stdin.isatty():
-        return str(typer.prompt(say("Пароль", "Password"), hide_input=True, confirmation_prompt=True))
+        return str(typer.prompt(localized("Пароль", "Password"), hide_input=True, confirmation_prompt=True))
     return sys.stdin.readline().removeprefix("\ufeff").rstrip("\r\n")
 
 
 def _print_plain(rows: list[dict[str, Any]]) -> None:
     if not rows:
-        tell(
+        print_localized(
             "Пользователей нет: medmost user add ИМЯ --role admin",
             "There are no users: medmost user add NAME --role admin",
         )
     for user in rows:
-        status = say("отключён", "disabled") if user["disabled"] else ""
+        status = localized("отключён", "disabled") if user["disabled"] else ""
         out.print(f"{user['name']:20} {user['role']:14} {user['since']} {user['by']} {status}".rstrip())
 
 
@@ -110,14 +112,18 @@ def print_users(rows: list[dict[str, Any]]) -> None:
     """Print the accounts and their roles as a table."""
     if not rows:
         ru = "Пользователей нет: medmost user add ИМЯ --role admin"
-        tell(ru, "There are no users: medmost user add NAME --role admin")
+        print_localized(ru, "There are no users: medmost user add NAME --role admin")
         return
-    labels = words()
+    labels = translations()
     users_table = table(
-        say("имя", "name"), say("роль", "role"), say("добавлен", "added"), say("кем", "by"), ""
+        localized("имя", "name"),
+        localized("роль", "role"),
+        localized("добавлен", "added"),
+        localized("кем", "by"),
+        "",
     )
     for user in rows:
-        status = say("отключён", "disabled") if user["disabled"] else ""
+        status = localized("отключён", "disabled") if user["disabled"] else ""
         role = f"{labels.get('role_' + user['role'], user['role'])} ({user['role']})"
         users_table.add_row(user["name"], role, at(user["since"]), user["by"], status)
     out.print(users_table)

@@ -10,14 +10,21 @@ from litestar.datastructures import Cookie
 from litestar.exceptions import NotFoundException
 from litestar.response import Redirect
 
-from medmost.auth.oidc import TRY_FOR, Provider
+from medmost.auth.oidc import ATTEMPT_TTL_SECONDS, Provider
 from medmost.auth.roles import OPEN, OWN, SignedInUser
-from medmost.auth.sessions import ABSOLUTE
+from medmost.auth.sessions import MAX_SESSION_SECONDS
 from medmost.domain.errors import Fatal, MedmostError, Refused
-from medmost.web.guards import Asked, address_of, page_language, same_origin, signed_in, way_back
+from medmost.web.guards import (
+    WebRequest,
+    client_address,
+    optional_user,
+    page_language,
+    safe_redirect_target,
+    same_origin,
+)
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import page, screen
+from medmost.web.rendering import page, render_screen
 
 _CLEAR_SITE_DATA: Final = {"clear-site-data": '"cache", "storage"'}
 """A header that makes the browser clear its cached pages and storage."""
@@ -26,7 +33,7 @@ OPENID: Final = "medmost_openid"
 
 
 def _render_form(
-    request: Asked,
+    request: WebRequest,
     ports: ConsolePorts,
     next_url: str,
     *,
@@ -48,25 +55,28 @@ def _render_form(
 
 
 @get("/sign-in", include_in_schema=False, opt=OPEN)
-async def sign_in_page(request: Asked, ports: Ports) -> Response[str]:
-    return _render_form(request, ports, way_back(request.query_params.get("next", "/")))
+async def sign_in_page(request: WebRequest, ports: Ports) -> Response[str]:
+    return _render_form(request, ports, safe_redirect_target(request.query_params.get("next", "/")))
 
 
 @get("/sign-in/passkey", include_in_schema=False, opt=OPEN)
 async def passkey_options(ports: Ports) -> dict[str, Any]:
     """Return the WebAuthn options for signing in with a passkey."""
-    return ports.gate.passkeys.ask_to_sign()
+    return ports.gate.passkeys.authentication_options()
 
 
 @post("/sign-in", include_in_schema=False, opt=OPEN | {"form": True}, status_code=200)
-async def sign_in(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def sign_in(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Sign the user in. An unknown name and a wrong password produce the same 401 response."""
     form = await request.form()
-    name, next_url = str(form.get("name", "")).strip().lower(), way_back(str(form.get("next", "/")))
+    name, next_url = (
+        str(form.get("name", "")).strip().lower(),
+        safe_redirect_target(str(form.get("next", "/"))),
+    )
     error_message, status = "sign_in_wrong", 401
     try:
         password, second_factor_code = str(form.get("password", "")), str(form.get("code", ""))
-        token = await ports.gate.sign_in(name, password, address_of(request), second_factor_code)
+        token = await ports.gate.sign_in(name, password, client_address(request), second_factor_code)
     except Fatal as error:
         token, error_message, status = None, error.en if page_language(request) == "en" else error.ru, 429
     if token is None:
@@ -87,21 +97,21 @@ def session_cookie(ports: ConsolePorts, token: str) -> Cookie:
         httponly=True,
         secure=ports.gate.secure,
         samesite="lax",
-        max_age=int(ABSOLUTE) if token else 0,
+        max_age=int(MAX_SESSION_SECONDS) if token else 0,
     )
 
 
 @get("/sign-in/session", include_in_schema=False, opt=OWN | {"by_itself": True})
-async def session(request: Asked) -> dict[str, Any]:
+async def session(request: WebRequest) -> dict[str, Any]:
     """Return the current user and CSRF token, for an open page whose original session has expired."""
-    user = signed_in(request)
+    user = optional_user(request)
     assert user is not None, "the guard rejects anonymous requests"
     return {"name": user.name, "csrf": user.csrf, "fresh": user.fresh}
 
 
 @post("/sign-out", include_in_schema=False, opt=OWN)
-async def sign_out(request: Asked, ports: Ports) -> Redirect:
-    user = signed_in(request)
+async def sign_out(request: WebRequest, ports: Ports) -> Redirect:
+    user = optional_user(request)
     if user is not None:
         await ports.gate.sign_out(user)
     return Redirect(
@@ -111,21 +121,23 @@ async def sign_out(request: Asked, ports: Ports) -> Redirect:
 
 # ---------------------------------------------------------------- reauthentication
 @get("/sign-in/again", include_in_schema=False, opt=OWN)
-async def again_page(request: Asked, ports: Ports) -> Response[str]:
-    next_url = way_back(request.query_params.get("next", "/"))
-    return screen(request, "again.html", next=next_url, trouble="", provider=ports.provider is not None)
+async def again_page(request: WebRequest, ports: Ports) -> Response[str]:
+    next_url = safe_redirect_target(request.query_params.get("next", "/"))
+    return render_screen(
+        request, "again.html", next=next_url, trouble="", provider=ports.provider is not None
+    )
 
 
 @post("/sign-in/again", include_in_schema=False, opt=OWN, status_code=200)
-async def again(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def again(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Reauthenticate before a sensitive action, so that an unattended session is not sufficient."""
-    form, user = await request.form(), signed_in(request)
-    next_url = way_back(str(form.get("next", "/")))
+    form, user = await request.form(), optional_user(request)
+    next_url = safe_redirect_target(str(form.get("next", "/")))
     assert user is not None, "the guard rejects anonymous requests"
     password, second_factor_code = str(form.get("password", "")), str(form.get("code", ""))
-    if await ports.gate.prove(user, password, address_of(request), second_factor_code):
+    if await ports.gate.reauthenticate(user, password, client_address(request), second_factor_code):
         return Redirect(next_url, status_code=303)
-    return screen(
+    return render_screen(
         request,
         "again.html",
         status_code=400,
@@ -137,13 +149,13 @@ async def again(request: Asked, ports: Ports) -> Response[str] | Redirect:
 
 # ---------------------------------------------------------------- OpenID
 @get("/sign-in/openid", include_in_schema=False, opt=OPEN)
-async def openid(request: Asked, ports: Ports) -> Redirect:
+async def openid(request: WebRequest, ports: Ports) -> Redirect:
     """Redirect to the provider, and store the state of the sign-in in a cookie.
 
     A cross-site request cannot start a sign-in.
     """
     provider, user = _provider(ports), await _current_user(request, ports)
-    next_url = way_back(request.query_params.get("next", "/"))
+    next_url = safe_redirect_target(request.query_params.get("next", "/"))
     if not same_origin(request):
         return Redirect(f"/sign-in?{urlencode({'next': next_url})}", status_code=303)
     cookie, authorization_url = await provider.begin(next_url, again=user is not None)
@@ -151,7 +163,7 @@ async def openid(request: Asked, ports: Ports) -> Redirect:
 
 
 @get("/sign-in/openid/return", include_in_schema=False, opt=OPEN)
-async def openid_return(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def openid_return(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Handle the provider's callback. Sign the user in, or display the reason for the rejection."""
     provider, query = _provider(ports), request.query_params
     expired_cookie = _openid_cookie(ports, "")
@@ -164,14 +176,14 @@ async def openid_return(request: Asked, ports: Ports) -> Response[str] | Redirec
         identity = await provider.person(attempt, query["code"])
         user = await _current_user(request, ports) if attempt.again else None
         if user is not None:
-            if not await ports.gate.proved(user, identity):
+            if not await ports.gate.reauthenticate_with_provider(user, identity):
                 raise Refused(
                     "MM-OPENID-PROOF",
                     "поставщик входа не подтвердил, что это вы",
                     "the provider did not confirm your identity",
                 )
             return Redirect(attempt.back, status_code=303, cookies=[expired_cookie])
-        cookie = session_cookie(ports, await ports.gate.welcome(identity))
+        cookie = session_cookie(ports, await ports.gate.sign_in_with_provider(identity))
     except MedmostError as error:
         error_message = error.en if page_language(request) == "en" else error.ru
         return _render_form(
@@ -190,7 +202,7 @@ def _provider(ports: ConsolePorts) -> Provider:
     return ports.provider
 
 
-async def _current_user(request: Asked, ports: ConsolePorts) -> SignedInUser | None:
+async def _current_user(request: WebRequest, ports: ConsolePorts) -> SignedInUser | None:
     token = request.cookies.get(ports.gate.cookie)
     return await ports.gate.who(token) if token else None
 
@@ -205,5 +217,5 @@ def _openid_cookie(ports: ConsolePorts, value: str) -> Cookie:
         httponly=True,
         secure=secure,
         samesite="lax",
-        max_age=int(TRY_FOR) if value else 0,
+        max_age=int(ATTEMPT_TTL_SECONDS) if value else 0,
     )

@@ -13,50 +13,50 @@ from medmost.auth import second_factor
 from medmost.auth.roles import OWN, SignedInUser
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.users.login_views import session_cookie
-from medmost.web.guards import Asked, address_of, way_back
-from medmost.web.params import Ports, asker
+from medmost.web.guards import WebRequest, client_address, safe_redirect_target
+from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
-LONGEST_NAME: Final = 60
+MAX_PASSKEY_NAME_LENGTH: Final = 60
 
 
 async def _render_page(
-    request: Asked,
+    request: WebRequest,
     ports: ConsolePorts,
     error: MedmostError | None = None,
     recovery_codes: list[str] | None = None,
 ) -> Response[str]:
     """Render the profile page. `recovery_codes` are displayed only once."""
-    user, secret = asker(request), second_factor.new_secret()
-    factor = await ports.gate.factor_of(user)
-    return screen(
+    user, secret = current_user(request), second_factor.new_secret()
+    factor = await ports.gate.get_second_factor(user)
+    return render_screen(
         request,
         "own.html",
         trouble=error,
         spare=recovery_codes,
         secret=" ".join(re.findall("....", secret)),
-        address=second_factor.address(secret, user.name),
+        address=second_factor.provisioning_uri(secret, user.name),
         with_application=bool(factor.secret),
         passkeys=[key.name for key in factor.passkeys],
     )
 
 
-def _require_local_user(request: Asked) -> SignedInUser:
+def _require_local_user(request: WebRequest) -> SignedInUser:
     """Return the current user. Deny access to OpenID users, whose credentials the provider manages."""
-    user = asker(request)
+    user = current_user(request)
     if user.by_provider:
         raise PermissionDeniedException
     return user
 
 
 @get("/own", include_in_schema=False, opt=OWN)
-async def own(request: Asked, ports: Ports) -> Response[str]:
+async def own(request: WebRequest, ports: Ports) -> Response[str]:
     return await _render_page(request, ports)
 
 
 @post("/own/password", include_in_schema=False, opt=OWN, status_code=200)
-async def password(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def password(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Change the password after verifying the current one.
 
     This browser gets a new session, and all other sessions end.
@@ -64,7 +64,7 @@ async def password(request: Asked, ports: Ports) -> Response[str] | Redirect:
     user, form = _require_local_user(request), await request.form()
     current_password, code = str(form.get("password", "")), str(form.get("code", ""))
     try:
-        if not await ports.gate.prove(user, current_password, address_of(request), code):
+        if not await ports.gate.reauthenticate(user, current_password, client_address(request), code):
             raise Fatal(
                 "MM-WEB-PASSWORD",
                 "Нынешний пароль или код не подходит",
@@ -77,11 +77,11 @@ async def password(request: Asked, ports: Ports) -> Response[str] | Redirect:
 
 
 @post("/own/code", include_in_schema=False, opt=OWN | {"grave": True}, status_code=200)
-async def code(request: Asked, ports: Ports) -> Response[str]:
+async def code(request: WebRequest, ports: Ports) -> Response[str]:
     """Enable authenticator app codes for the account, after verifying a code from the app."""
     user, form = _require_local_user(request), await request.form()
     try:
-        recovery_codes = await ports.gate.ask_for_codes(
+        recovery_codes = await ports.gate.enable_totp(
             user, str(form.get("secret", "")), str(form.get("code", ""))
         )
     except Fatal as error:
@@ -90,17 +90,19 @@ async def code(request: Asked, ports: Ports) -> Response[str]:
 
 
 @get("/own/passkey", include_in_schema=False, opt=OWN)
-async def passkey_options(request: Asked, ports: Ports) -> dict[str, Any]:
+async def passkey_options(request: WebRequest, ports: Ports) -> dict[str, Any]:
     """Return the WebAuthn options for creating a passkey for the current user."""
     user = _require_local_user(request)
-    return ports.gate.passkeys.ask_for_new(user.name, (await ports.gate.factor_of(user)).passkeys)
+    return ports.gate.passkeys.registration_options(
+        user.name, (await ports.gate.get_second_factor(user)).passkeys
+    )
 
 
 @post("/own/passkey", include_in_schema=False, opt=OWN | {"grave": True}, status_code=200)
-async def passkey(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def passkey(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Register the passkey that the browser created."""
     user, form = _require_local_user(request), await request.form()
-    name = str(form.get("name", "")).strip()[:LONGEST_NAME] or "passkey"
+    name = str(form.get("name", "")).strip()[:MAX_PASSKEY_NAME_LENGTH] or "passkey"
     try:
         recovery_codes = await ports.gate.add_passkey(user, str(form.get("answer", "")), name)
     except Fatal as error:
@@ -111,7 +113,7 @@ async def passkey(request: Asked, ports: Ports) -> Response[str] | Redirect:
 
 
 @post("/own/passkey/remove", include_in_schema=False, opt=OWN | {"grave": True}, status_code=303)
-async def remove_passkey(request: Asked, ports: Ports) -> Redirect:
+async def remove_passkey(request: WebRequest, ports: Ports) -> Redirect:
     user, form = _require_local_user(request), await request.form()
     index = str(form.get("place", ""))
     if not (index.isascii() and index.isdigit()):
@@ -121,22 +123,24 @@ async def remove_passkey(request: Asked, ports: Ports) -> Redirect:
 
 
 @post("/own/sessions", include_in_schema=False, opt=OWN, status_code=303)
-async def sessions(request: Asked, ports: Ports) -> Redirect:
-    await ports.gate.end_others(asker(request))
+async def sessions(request: WebRequest, ports: Ports) -> Redirect:
+    await ports.gate.end_other_sessions(current_user(request))
     return Redirect("/own?said=sessions", status_code=303)
 
 
 @get("/own/reading", include_in_schema=False, opt=OWN)
-async def reading(request: Asked) -> Response[str]:
+async def reading(request: WebRequest) -> Response[str]:
     """Render the form for users who have viewed an unusually large number of records."""
-    return screen(request, "reading.html", next=way_back(request.query_params.get("next", "/")))
+    return render_screen(
+        request, "reading.html", next=safe_redirect_target(request.query_params.get("next", "/"))
+    )
 
 
 @post("/own/reading", include_in_schema=False, opt=OWN, status_code=303)
-async def explain(request: Asked, ports: Ports) -> Redirect:
+async def explain(request: WebRequest, ports: Ports) -> Redirect:
     form = await request.form()
     reason = str(form.get("reason", "")).strip()
     if not reason:
         raise ClientException
-    await ports.gate.explain_reading(asker(request), reason)
-    return Redirect(way_back(str(form.get("next", "/"))), status_code=303)
+    await ports.gate.record_view_reason(current_user(request), reason)
+    return Redirect(safe_redirect_target(str(form.get("next", "/"))), status_code=303)

@@ -40,7 +40,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
     account = accounts.Account(
         name=name,
         role=role,
-        password=await passwords.hashed(password),
+        password=await passwords.hash_password(password),
         created_at=app.context.clock.now(),
         created_by=request.actor,
         organization=request.organization,
@@ -59,7 +59,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
 async def set_password(app: App, request: SetPassword) -> dict[str, str]:
     """Set a password. Raise `Fatal` for a weak password, an unknown user or an OpenID user."""
     name = request.name
-    password_hash = await passwords.hashed(await passwords.check_strength(request.password, name))
+    password_hash = await passwords.hash_password(await passwords.check_strength(request.password, name))
 
     def write(tx: Transaction) -> None:
         _require_local_account(tx, name)

@@ -12,35 +12,35 @@ from medmost.auth.roles import Right, Role
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, ListUsers, SetPassword, SetRole
 from medmost.operations.base import Request
-from medmost.web.guards import Asked
-from medmost.web.params import NOTHING, Ports, paginate
+from medmost.web.guards import WebRequest
+from medmost.web.params import EMPTY_MAPPING, Ports, paginate
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import screen
+from medmost.web.rendering import render_screen
 
 USERS: Final = {"right": Right.USERS}
 
 
 async def _render_page(
-    request: Asked,
+    request: WebRequest,
     ports: ConsolePorts,
     error: MedmostError | None = None,
-    entered: Mapping[str, str] = NOTHING,
+    entered: Mapping[str, str] = EMPTY_MAPPING,
 ) -> Response[str]:
     """Render the user list. `entered` contains the values of a form that failed validation."""
     accounts = await ports.run(ListUsers())
     rows, more = paginate(accounts, lambda account: account.name, request.query_params.get("after", ""))
-    return screen(
+    return render_screen(
         request, "users.html", rows=rows, more=more, roles=list(Role), trouble=error, entered=entered
     )
 
 
 @get("/users", include_in_schema=False, opt=USERS)
-async def users(request: Asked, ports: Ports) -> Response[str]:
+async def users(request: WebRequest, ports: Ports) -> Response[str]:
     return await _render_page(request, ports)
 
 
 @post("/users", include_in_schema=False, opt=USERS | {"grave": True}, status_code=200)
-async def user_act(request: Asked, ports: Ports) -> Response[str] | Redirect:
+async def user_act(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Create, disable or enable a user, or change the role, password or second factor."""
     form = await request.form()
     names = ("name", "role", "password", "organization", "snils")

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.files.validation import guess
-from medmost.files.yaml_source import SYSTEM_FILE, Located
+from medmost.files.validation import suggest_spelling
+from medmost.files.yaml_source import SYSTEM_FILE, YamlSource
 from medmost.mapping.language import FieldRule, KindRule, RowField
 
 MOVED = frozenset({"movedFrom", "movedTo"})
@@ -20,7 +20,7 @@ _SYSTEMS = Path(__file__).parents[2] / "systems"
 @cache
 def shipped_places(side: Side) -> frozenset[str]:
     """Return the paths of the record metadata, as defined in the file of the side's built-in system."""
-    record = Located(_SYSTEMS / f"{side.value}.yaml", SYSTEM_FILE).plain["record"]
+    record = YamlSource(_SYSTEMS / f"{side.value}.yaml", SYSTEM_FILE).plain["record"]
     places = (
         record["id"],
         record["version"]["at"],
@@ -35,7 +35,7 @@ class RuleErrors:
     """A factory for the validation errors of one mapping file."""
 
     def __init__(
-        self, rule: KindRule, located: Located, own_places: Mapping[Side, frozenset[str]] | None = None
+        self, rule: KindRule, located: YamlSource, own_places: Mapping[Side, frozenset[str]] | None = None
     ) -> None:
         """Initialize the factory. `own_places` lists the metadata paths of systems that are not built in."""
         own = own_places or {}
@@ -68,7 +68,7 @@ class RuleErrors:
         `ru` (in the genitive case) and `en` describe the type of the missing item.
         """
         allowed = list(allowed)
-        near_ru, near_en = guess(word, allowed)
+        near_ru, near_en = suggest_spelling(word, allowed)
         listed = allowed if len(allowed) <= 40 else ()
         return self.wrong(
             where, field, f"нет {ru} «{word}»{near_ru}", f'there is no {en} "{word}"{near_en}', listed

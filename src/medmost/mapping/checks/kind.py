@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH
-from medmost.files.validation import guess
+from medmost.files.validation import suggest_spelling
 from medmost.mapping.checks.errors import MOVED, RuleErrors
 from medmost.mapping.checks.examples import turns_back
 from medmost.mapping.compiler import lens_of
@@ -196,7 +196,7 @@ def _check_moves(errors: RuleErrors) -> Iterator[Fatal]:
     words = sorted(MOVED)
     for name in ("moved_from", "moved_to"):
         keyword = getattr(errors.rule, name)
-        if keyword is not None and keyword not in words and any(guess(keyword, words)):
+        if keyword is not None and keyword not in words and any(suggest_spelling(keyword, words)):
             yield errors.unknown(f"$.{name}", "", "слова обмена", "word of the exchange", keyword, words)
 
 

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
-from medmost.files.validation import together
-from medmost.files.yaml_source import Located
+from medmost.files.validation import combine_errors
+from medmost.files.yaml_source import YamlSource
 from medmost.mapping.checks.errors import RuleErrors
 from medmost.mapping.checks.examples import examples
 from medmost.mapping.checks.fields import fields
@@ -28,7 +28,7 @@ class KindChecker:
     def __init__(
         self,
         rule: KindRule,
-        located: Located,
+        located: YamlSource,
         kinds: Iterable[str],
         own_places: Mapping[Side, frozenset[str]] | None = None,
     ) -> None:
@@ -40,7 +40,7 @@ class KindChecker:
         """Return the compiled mapping, or raise a single Fatal that lists every error."""
         failures = list(self.problems())
         if failures:
-            raise together(failures)
+            raise combine_errors(failures)
         return KindMapping(self.rule)
 
     def problems(self) -> Iterator[Fatal]:
@@ -99,7 +99,7 @@ def _check_duplicates(errors: RuleErrors) -> Iterator[Fatal]:
 
 
 # Validation across files
-def family(files: Iterable[tuple[KindRule, Located]]) -> list[Fatal]:
+def family(files: Iterable[tuple[KindRule, YamlSource]]) -> list[Fatal]:
     """Return the conflicts between kinds. A duplicate is reported in the later file."""
     failures: list[Fatal] = []
     loaded = list(files)

@@ -48,7 +48,7 @@ from medmost.store.backends.postgresql_connection import (
 from medmost.store.backends.postgresql_sql import Statements
 from medmost.store.backends.sqlite_errors import by_its_own_means
 from medmost.store.database import Database, Keys, T, Work
-from medmost.store.key_ring import ASK_VERSION
+from medmost.store.key_ring import VERSION_QUERY
 from medmost.store.recovery_files import Erasure, Withdrawal
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
@@ -165,7 +165,7 @@ class PostgresqlDatabase(Database):
         Raises:
             Unusable: Another process now has that number, and with it everything claimed under its name.
         """
-        upgrade.announce(connection)
+        upgrade.advertise_revision(connection)
         deadline = time.monotonic() + self._patience
         for number in itertools.count(1) if self._number is None else itertools.repeat(self._number):
             if _value(connection, "SELECT pg_try_advisory_lock(%s, %s::integer)", NAMES, number):
@@ -356,7 +356,7 @@ def _by_keys(keys: Keys | None, tx: Transaction, work: Work[T]) -> T:
     """
     if keys is None:
         return work(tx)
-    known, stored_version = keys.version, tx.execute(ASK_VERSION)
+    known, stored_version = keys.version, tx.execute(VERSION_QUERY)
 
     def exchanged() -> bool:
         return not known == keys.version == int(stored_version.fetchone()[0])

@@ -16,7 +16,7 @@ from pathlib import Path
 from traceback import clear_frames
 
 from medmost.domain.errors import Unusable
-from medmost.files.access import hand_over, make_folder
+from medmost.files.access import inherit_owner, make_directory
 from medmost.store import rollback
 from medmost.store.backends.sqlite_backup import write_copy
 from medmost.store.backends.sqlite_errors import damaged, file_trouble, is_io_error
@@ -53,12 +53,12 @@ class SqliteDatabase(Database):
         return self
 
     def _open(self) -> None:
-        make_folder(self.path.parent)
+        make_directory(self.path.parent)
         new = not self.path.exists()
         upgrade.upgrade(self.path)
         if new:
             self.path.chmod(0o600)
-            hand_over(self.path)
+            inherit_owner(self.path)
         self._writer = self._connect(WRITER_CACHE)
         self._reader = self._connect(READER_CACHE)
         self._reader.execute("PRAGMA query_only = on")

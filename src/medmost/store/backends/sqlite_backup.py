@@ -8,7 +8,7 @@ from contextlib import closing
 from pathlib import Path
 
 from medmost.domain.errors import Fatal
-from medmost.files.access import hand_over, reason
+from medmost.files.access import inherit_owner, reason
 
 
 def write_copy(connection: sqlite3.Connection, target: Path) -> None:
@@ -17,7 +17,7 @@ def write_copy(connection: sqlite3.Connection, target: Path) -> None:
         with closing(sqlite3.connect(target)) as other:
             connection.backup(other)
         target.chmod(0o600)
-        hand_over(target)
+        inherit_owner(target)
     except (OSError, sqlite3.Error) as error:
         raise _not_written(target, error) from error
 

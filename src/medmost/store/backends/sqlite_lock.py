@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from medmost.domain.errors import Fatal
-from medmost.files.access import hand_over, make_folder, reason
+from medmost.files.access import inherit_owner, make_directory, reason
 
 UPDATES = b"updates"
 """The contents of the lock file while its holder is upgrading the database."""
@@ -30,13 +30,13 @@ class StateLock:
                 be opened, for example because another user owns it.
         """
         try:
-            make_folder(self._path.parent)
+            make_directory(self._path.parent)
             new = not self._path.exists()
             handle = os.open(self._path, os.O_RDWR | os.O_CREAT, 0o600)
         except OSError as error:
             raise Fatal("MM-STATE-WRITE", *reason(self._path, error, ours=True)) from error
         if new:
-            hand_over(self._path)
+            inherit_owner(self._path)
         try:
             fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from medmost.store.rows import insertion
-from medmost.store.transaction import Transaction, ask_of
+from medmost.store.rows import insert_statement
+from medmost.store.transaction import Transaction, query_in
 
 DAY, MOSCOW = 86_400, 10_800
 """The length of a day and Moscow's UTC offset, in seconds. Days start at midnight Moscow time."""
@@ -29,10 +29,10 @@ class Offer(NamedTuple):
 def save(tx: Transaction, offers: Sequence[Offer], withdrawn: Sequence[int]) -> None:
     """Upsert `offers`, and delete the offers of the pairs in `withdrawn`."""
     tx.executemany("DELETE FROM offer WHERE pair = ?", [(pair,) for pair in withdrawn])
-    tx.executemany(insertion("offer", Offer._fields, "pair"), offers)
+    tx.executemany(insert_statement("offer", Offer._fields, "pair"), offers)
 
 
-def forget_all(tx: Transaction) -> None:
+def delete_all(tx: Transaction) -> None:
     tx.execute("DELETE FROM offer")
 
 
@@ -51,10 +51,10 @@ def schedules_of(tx: Transaction, organization: str, now: float) -> list[Offer]:
     return [Offer(*row) for row in tx.execute(query, (organization, int(now)))]
 
 
-def named(tx: Transaction, kind: str, names: Iterable[str]) -> list[Offer]:
+def by_names(tx: Transaction, kind: str, names: Iterable[str]) -> list[Offer]:
     """Return the schedules or organizations with these identifiers."""
     query = "SELECT pair, kind, name, under, at, speciality FROM offer WHERE kind = ? AND name IN (?…)"
-    return [Offer(*row) for row in ask_of(tx, query, (kind,), sorted(set(names)))]
+    return [Offer(*row) for row in query_in(tx, query, (kind,), sorted(set(names)))]
 
 
 def days(tx: Transaction, schedules: Sequence[str], since: float, until: float) -> dict[str, list[int]]:
@@ -64,7 +64,7 @@ def days(tx: Transaction, schedules: Sequence[str], since: float, until: float) 
         "WHERE kind = 'slot' AND at >= ? AND at < ? AND under IN (?…)"
     )
     by_schedule: dict[str, list[int]] = {}
-    for under, day in ask_of(tx, query, (int(since), int(until)), schedules):
+    for under, day in query_in(tx, query, (int(since), int(until)), schedules):
         by_schedule.setdefault(under, []).append(day)
     return {under: sorted(day_numbers) for under, day_numbers in by_schedule.items()}
 

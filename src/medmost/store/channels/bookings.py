@@ -5,9 +5,9 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Literal, NamedTuple
 
-from medmost.store.clock import SAME_TIME
-from medmost.store.rows import insert_numbered, put
-from medmost.store.transaction import Transaction, alone
+from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
+from medmost.store.rows import insert_returning_id, put
+from medmost.store.transaction import Transaction, lock_exclusive
 
 Act = Literal["book", "cancel"]
 
@@ -32,7 +32,7 @@ class OpenCall(NamedTuple):
 
 
 # ---------------------------------------------------------------- sessions
-def begin_dialogue(tx: Transaction, session: bytes, policy: int, now: float, until: float) -> None:
+def start_session(tx: Transaction, session: bytes, policy: int, now: float, until: float) -> None:
     """Associate a session with a patient's policy, and delete expired sessions."""
     tx.execute("DELETE FROM dialogue WHERE until < ?", (now,))
     put(tx, "dialogue", "session", session=session, policy=policy, until=until)
@@ -47,10 +47,10 @@ def policy_of(tx: Transaction, session: bytes, now: float) -> int | None:
 
 
 # ---------------------------------------------------------------- calls
-def begin(tx: Transaction, pair: int, act: Act, now: float, until: float) -> int:
+def start_call(tx: Transaction, pair: int, act: Act, now: float, until: float) -> int:
     """Record a new call and return its ID."""
-    alone(tx)
-    return insert_numbered(tx, "booking", pair=pair, act=act, at=now, until=until)
+    lock_exclusive(tx)
+    return insert_returning_id(tx, "booking", pair=pair, act=act, at=now, until=until)
 
 
 def join(tx: Transaction, call: int) -> None:
@@ -89,7 +89,7 @@ def outcome_of(tx: Transaction, call: int) -> CallOutcome | None:
     return CallOutcome(row[0]) if row is not None and row[0] else None
 
 
-def under_way(tx: Transaction, pair: int) -> OpenCall | None:
+def call_in_progress(tx: Transaction, pair: int) -> OpenCall | None:
     """Return the call in progress for a visit, or None."""
     row = tx.execute(
         "SELECT id, pair, act FROM booking WHERE pair = ? AND outcome IS NULL", (pair,)
@@ -97,7 +97,7 @@ def under_way(tx: Transaction, pair: int) -> OpenCall | None:
     return None if row is None else OpenCall(*row)
 
 
-def is_ours(tx: Transaction, pair: int) -> bool:
+def is_booked_by_medmost(tx: Transaction, pair: int) -> bool:
     """Return whether this visit was booked by medmost rather than by another service."""
     return (
         tx.execute("SELECT 1 FROM booking WHERE pair = ? AND act = 'book' LIMIT 1", (pair,)).fetchone()
@@ -120,7 +120,7 @@ def counts(tx: Transaction, since: float, until: float) -> list[tuple[str, str, 
     return [tuple(row) for row in tx.execute(query, (since, until))]
 
 
-def called_off(tx: Transaction, since: float, until: float) -> int:
+def count_rolled_back(tx: Transaction, since: float, until: float) -> int:
     """Count the visits that EMIAS created although the call timed out, was abandoned or was lost."""
     query = (
         "SELECT COUNT(*) FROM booking JOIN pair ON pair.id = booking.pair WHERE booking.act = 'book' AND "
@@ -136,4 +136,4 @@ def clock_set_back(tx: Transaction, seconds: float, now: float) -> None:
     See rule: own-clock-prolongs-nothing.
     """
     query = "UPDATE booking SET at = at - ?, until = until - ? WHERE outcome IS NULL AND at > ?"
-    tx.execute(query, (seconds, seconds, now + SAME_TIME))
+    tx.execute(query, (seconds, seconds, now + CLOCK_TOLERANCE_SECONDS))

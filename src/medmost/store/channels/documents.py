@@ -11,9 +11,9 @@ import msgspec
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Doc
 from medmost.domain.states import DocumentState
-from medmost.store.filters import Narrowing
-from medmost.store.rows import insert_numbered
-from medmost.store.transaction import Transaction, ask_of
+from medmost.store.filters import RecordFilter
+from medmost.store.rows import insert_returning_id
+from medmost.store.transaction import Transaction, query_in
 
 TABLE = "document"
 
@@ -70,7 +70,7 @@ class DocumentFilter(msgspec.Struct, frozen=True, kw_only=True):
 
     def where(self) -> tuple[str, list[Any]]:
         """Return SQL conditions to append to a WHERE clause, each prefixed with AND, and their parameters."""
-        sql, values = Narrowing(clinic=self.clinic).where("document.pair")
+        sql, values = RecordFilter(clinic=self.clinic).where("document.pair")
         for condition, value in (
             ("kind = ?", self.kind or None),
             ("made_at >= ?", self.since),
@@ -99,7 +99,7 @@ def add(tx: Transaction, cipher: Cipher, document: StoredDocument) -> StoredDocu
     row["doctor_index"] = doctor_index(cipher, document.contents.doctor)
     for name in ("id", "patient", "contents"):
         del row[name]
-    stored = msgspec.structs.replace(document, id=insert_numbered(tx, TABLE, **row))
+    stored = msgspec.structs.replace(document, id=insert_returning_id(tx, TABLE, **row))
     save(tx, cipher, stored)
     return stored
 
@@ -142,7 +142,7 @@ def registered(
 
 def known_uids(tx: Transaction, uids: Sequence[str]) -> set[str]:
     """Return the subset of `uids` that belongs to stored documents."""
-    return {uid for (uid,) in ask_of(tx, "SELECT uid FROM document WHERE uid IN (?…)", (), uids)}
+    return {uid for (uid,) in query_in(tx, "SELECT uid FROM document WHERE uid IN (?…)", (), uids)}
 
 
 def registered_edition(tx: Transaction, pair: int) -> str | None:
@@ -199,7 +199,7 @@ def doctors(tx: Transaction, cipher: Cipher, state: DocumentState, limit: int) -
     return signers
 
 
-def unanswered(tx: Transaction, kind: str, since: float, until: float) -> list[tuple[int, float]]:
+def list_unconfirmed(tx: Transaction, kind: str, since: float, until: float) -> list[tuple[int, float]]:
     """Return (ID, send time) for the unconfirmed documents that were sent between `since` and `until`."""
     query = (
         "SELECT id, changed_at FROM document WHERE kind = ? AND state = 'sent' AND changed_at BETWEEN ? AND ?"
@@ -234,7 +234,7 @@ def delete(tx: Transaction, ids: Iterable[int]) -> None:
 
 def delete_unsent(tx: Transaction, pairs: Sequence[int]) -> None:
     """Delete the unsigned, signed and rejected documents of these pairs."""
-    ask_of(
+    query_in(
         tx,
         "DELETE FROM document WHERE state IN ('unsigned', 'signed', 'refused') AND pair IN (?…)",
         (),

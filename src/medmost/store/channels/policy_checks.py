@@ -11,10 +11,10 @@ from typing import Final
 import msgspec
 
 from medmost.domain.insurance import DIFFERENCES
-from medmost.store.clock import SAME_TIME
+from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.records.patients import IS_POLICY
-from medmost.store.rows import insertion, rows_of
-from medmost.store.transaction import Transaction, ask_of
+from medmost.store.rows import insert_statement, select_rows
+from medmost.store.transaction import Transaction, query_in
 
 DAY: Final = 86_400.0
 """The minimum number of seconds between two queries about the same patient."""
@@ -45,7 +45,7 @@ _RESCHEDULE = "UPDATE policy_check SET next_at = asked_at + ? WHERE next_at > as
 _DIFFERENCES_SQL = ", ".join(f"'{finding}'" for finding in sorted(DIFFERENCES))
 
 
-def unplanned(tx: Transaction, limit: int) -> list[tuple[int, float]]:
+def unscheduled_links(tx: Transaction, limit: int) -> list[tuple[int, float]]:
     """Return the active links without a scheduled check, as (link ID, creation time)."""
     query = (
         "SELECT id, created_at FROM link WHERE state = 'active' AND NOT EXISTS "
@@ -54,7 +54,7 @@ def unplanned(tx: Transaction, limit: int) -> list[tuple[int, float]]:
     return [(int(id_), float(at)) for id_, at in tx.execute(query, (limit,))]
 
 
-def plan(tx: Transaction, times: Iterable[tuple[int, float]]) -> None:
+def schedule_first_checks(tx: Transaction, times: Iterable[tuple[int, float]]) -> None:
     """Schedule the first check for each of these links that is still active."""
     query = (
         "INSERT INTO policy_check (link, next_at) SELECT id, CAST(? AS FLOAT) FROM link "
@@ -66,13 +66,13 @@ def plan(tx: Transaction, times: Iterable[tuple[int, float]]) -> None:
 def due(tx: Transaction, now: float) -> PolicyCheck | None:
     """Return the most overdue check of an active link, or None if no query or poll is due."""
     clause = f"WHERE next_at <= ? AND {_LINK_IS_ACTIVE} ORDER BY next_at, link LIMIT 1"
-    return next(iter(rows_of(tx, PolicyCheck, "policy_check", clause, (now,))), None)
+    return next(iter(select_rows(tx, PolicyCheck, "policy_check", clause, (now,))), None)
 
 
-def waiting_for(tx: Transaction, request: str) -> PolicyCheck | None:
+def by_request_id(tx: Transaction, request: str) -> PolicyCheck | None:
     """Return the check with this request ID if its response is pending and its link is active."""
     clause = f"WHERE request = ? AND {_LINK_IS_ACTIVE}"
-    return next(iter(rows_of(tx, PolicyCheck, "policy_check", clause, (request,))), None)
+    return next(iter(select_rows(tx, PolicyCheck, "policy_check", clause, (request,))), None)
 
 
 def changed(tx: Transaction, limit: int) -> list[int]:
@@ -87,15 +87,15 @@ def changed(tx: Transaction, limit: int) -> list[int]:
 def of_links(tx: Transaction, links: Iterable[int]) -> list[PolicyCheck]:
     """Return the checks of these links."""
     query = f"SELECT {_COLUMNS} FROM policy_check WHERE link IN (?…)"  # noqa: S608  # constants
-    return _to_checks(ask_of(tx, query, (), sorted(set(links))))
+    return _to_checks(query_in(tx, query, (), sorted(set(links))))
 
 
-def hurry(tx: Transaction, links: Iterable[int]) -> None:
+def expedite(tx: Transaction, links: Iterable[int]) -> None:
     """Move the checks of these links forward to one day after their last query."""
     tx.executemany(f"{_RESCHEDULE} AND link = ?", [(DAY, DAY, link) for link in links])
 
 
-def hurry_doubted(tx: Transaction, fields: Collection[str]) -> None:
+def expedite_conflicted(tx: Transaction, fields: Collection[str]) -> None:
     """Move checks forward for policies with an open conflict in `fields` that is newer than the query."""
     conflicted = (
         "SELECT pair FROM conflict WHERE state = 'open' AND kind = 'policy' "  # noqa: S608  # only placeholders are interpolated
@@ -109,7 +109,7 @@ def hurry_doubted(tx: Transaction, fields: Collection[str]) -> None:
     )
 
 
-def hurry_patient(tx: Transaction, patient: bytes) -> None:
+def expedite_patient(tx: Transaction, patient: bytes) -> None:
     """Move the check of a patient's policy forward to one day after its last query."""
     policy = f"SELECT id FROM pair WHERE patient_index = ? AND {IS_POLICY}"  # noqa: S608  # constants
     tx.execute(f"{_RESCHEDULE} AND pair IN ({policy})", (DAY, DAY, patient))
@@ -118,7 +118,8 @@ def hurry_patient(tx: Transaction, patient: bytes) -> None:
 def save(tx: Transaction, checks: Iterable[PolicyCheck]) -> None:
     """Upsert complete rows."""
     tx.executemany(
-        insertion("policy_check", _FIELDS, "link"), [msgspec.structs.astuple(check) for check in checks]
+        insert_statement("policy_check", _FIELDS, "link"),
+        [msgspec.structs.astuple(check) for check in checks],
     )
 
 
@@ -127,7 +128,7 @@ def of_pairs(tx: Transaction, pairs: Iterable[int]) -> dict[int, PolicyCheck]:
     query = f"SELECT {_COLUMNS} FROM policy_check WHERE answered_at IS NOT NULL AND pair IN (?…)"  # noqa: S608  # constants
     return {
         check.pair: check
-        for check in _to_checks(ask_of(tx, query, (), sorted(set(pairs))))
+        for check in _to_checks(query_in(tx, query, (), sorted(set(pairs))))
         if check.pair is not None
     }
 
@@ -156,7 +157,7 @@ def clock_set_back(tx: Transaction, seconds: float, now: float) -> None:
 
     See rule: own-clock-prolongs-nothing.
     """
-    latest = now + SAME_TIME
+    latest = now + CLOCK_TOLERANCE_SECONDS
     tx.execute(
         "UPDATE policy_check SET next_at = next_at - ?, asked_at = asked_at - ?, "
         "answered_at = answered_at - ? WHERE asked_at > ? OR answered_at > ?",

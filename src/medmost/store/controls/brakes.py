@@ -10,10 +10,10 @@ from collections.abc import Iterable
 
 import msgspec
 
-from medmost.store.rows import ask_rows
-from medmost.store.transaction import Asked, Transaction
+from medmost.store.rows import defer_rows
+from medmost.store.transaction import Deferred, Transaction
 
-EVERYTHING = ""
+ALL = ""
 """As a kind, this means all kinds. As a system, it means that the stop concerns both systems or neither."""
 
 
@@ -37,11 +37,11 @@ class Brake(msgspec.Struct, frozen=True, kw_only=True):
 
     def holds(self, kind: str) -> bool:
         """Return whether this stop blocks writes of `kind`."""
-        return self.kind == kind or (self.kind == EVERYTHING and kind not in self.open_kinds.split())
+        return self.kind == kind or (self.kind == ALL and kind not in self.open_kinds.split())
 
 
 def hold(
-    tx: Transaction, code: str, *, system: str = "", kind: str = EVERYTHING, detail: str = "", at: float
+    tx: Transaction, code: str, *, system: str = "", kind: str = ALL, detail: str = "", at: float
 ) -> bool:
     """Activate a safety stop, which blocks writes of `kind` once the transaction commits.
 
@@ -55,12 +55,12 @@ def hold(
     return result.rowcount == 1
 
 
-def ask_standing(tx: Transaction) -> Asked[list[Brake]]:
-    return ask_rows(tx, Brake, "brake", "WHERE released_at IS NULL ORDER BY id")
+def defer_active(tx: Transaction) -> Deferred[list[Brake]]:
+    return defer_rows(tx, Brake, "brake", "WHERE released_at IS NULL ORDER BY id")
 
 
 def standing(tx: Transaction) -> list[Brake]:
-    return ask_standing(tx)()
+    return defer_active(tx)()
 
 
 def by_ids(tx: Transaction, ids: Iterable[int]) -> list[Brake]:
@@ -75,7 +75,7 @@ def release(tx: Transaction, brakes: Iterable[Brake], by: str, at: float) -> Non
     )
 
 
-def open_kind(tx: Transaction, brake: Brake, kind: str) -> None:
+def exempt_kind(tx: Transaction, brake: Brake, kind: str) -> None:
     """Exempt `kind` from a stop that applies to all kinds."""
     kinds = " ".join(sorted({*brake.open_kinds.split(), kind}))
     tx.execute("UPDATE brake SET open_kinds = ? WHERE id = ?", (kinds, brake.id))

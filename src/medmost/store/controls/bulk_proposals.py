@@ -11,11 +11,11 @@ import orjson
 from medmost.crypto import multi_patient
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.multi_patient import SharedText
-from medmost.store.rows import insert_numbered
-from medmost.store.transaction import Transaction, ask_of
+from medmost.store.rows import insert_returning_id
+from medmost.store.transaction import Transaction, query_in
 
 PROPOSED, DONE, WITHDRAWN = "proposed", "done", "withdrawn"
-WORDS: Final = ("value", "reason")
+FREE_TEXT_KEYS: Final = ("value", "reason")
 """The keys of `Bulk.how` that contain free text entered by users, which may identify a patient."""
 
 
@@ -51,7 +51,7 @@ _COLUMNS = "id, act, state, number, proposed_by, proposed_at, decided_by, decide
 
 def propose(tx: Transaction, cipher: Cipher, proposal: Bulk) -> int:
     _encrypt_free_text(tx, cipher, proposal)
-    return insert_numbered(
+    return insert_returning_id(
         tx,
         "bulk",
         act=proposal.act,
@@ -79,7 +79,7 @@ def decide(tx: Transaction, cipher: Cipher, proposal: Bulk) -> bool:
     return updated.rowcount == 1
 
 
-def tell(tx: Transaction, cipher: Cipher, proposal: Bulk) -> None:
+def update_body(tx: Transaction, cipher: Cipher, proposal: Bulk) -> None:
     """Update the stored body of a proposal, for example when its result becomes available."""
     tx.execute("UPDATE bulk SET body = ? WHERE id = ?", (_encrypt_body(cipher, proposal), proposal.id))
 
@@ -102,27 +102,27 @@ def waiting(tx: Transaction) -> list[tuple[str, float]]:
     ).fetchall()
 
 
-def put_words_under_patients(tx: Transaction, cipher: Cipher) -> None:
+def migrate_free_text(tx: Transaction, cipher: Cipher) -> None:
     """Encrypt the free text of proposals that were created before per-patient keys existed."""
     for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():  # noqa: S608  # built from constants
         proposal = _from_row(cipher, row)
-        if proposal.words is None or (proposal.how.keys() & set(WORDS) and not proposal.words.ways):
+        if proposal.words is None or (proposal.how.keys() & set(FREE_TEXT_KEYS) and not proposal.words.ways):
             _encrypt_free_text(tx, cipher, proposal)
-            tell(tx, cipher, proposal)
+            update_body(tx, cipher, proposal)
 
 
-def forget_words(tx: Transaction, cipher: Cipher, patients: Collection[bytes]) -> None:
+def delete_free_text(tx: Transaction, cipher: Cipher, patients: Collection[bytes]) -> None:
     """Delete the free text from every proposal that affects one of the patients."""
     for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():  # noqa: S608  # built from constants
         proposal = _from_row(cipher, row)
         if not set(patients).isdisjoint(_affected_patients(tx, proposal)):
-            proposal.words = multi_patient.seal(cipher, (), {})
-            tell(tx, cipher, proposal)
+            proposal.words = multi_patient.encrypt(cipher, (), {})
+            update_body(tx, cipher, proposal)
 
 
 def _encrypt_free_text(tx: Transaction, cipher: Cipher, proposal: Bulk) -> None:
-    free_text: dict[str, Any] = {name: proposal.how[name] for name in WORDS if name in proposal.how}
-    proposal.words = multi_patient.seal(
+    free_text: dict[str, Any] = {name: proposal.how[name] for name in FREE_TEXT_KEYS if name in proposal.how}
+    proposal.words = multi_patient.encrypt(
         cipher, _affected_patients(tx, proposal) if free_text else (), free_text
     )
 
@@ -133,11 +133,11 @@ def _affected_patients(tx: Transaction, proposal: Bulk) -> Iterable[bytes]:
     # A delivery ID starts with the pair ID.
     ids = sorted({int(str(id_).partition(".")[0]) for id_ in proposal.items})
     query = f"SELECT DISTINCT patient_index FROM {table} WHERE patient_index IS NOT NULL AND id IN (?…)"  # noqa: S608  # built from constants
-    return (row[0] for row in ask_of(tx, query, (), ids))
+    return (row[0] for row in query_in(tx, query, (), ids))
 
 
 def _encrypt_body(cipher: Cipher, proposal: Bulk) -> bytes:
-    how = {name: value for name, value in proposal.how.items() if name not in WORDS}
+    how = {name: value for name, value in proposal.how.items() if name not in FREE_TEXT_KEYS}
     return cipher.seal(
         "bulk",
         proposal.act,
@@ -150,7 +150,7 @@ def _from_row(cipher: Cipher, row: tuple[Any, ...]) -> Bulk:
     items, how, sums, result, *rest = orjson.loads(cipher.open("bulk", row[1], None, row[8]))
     words = SharedText(*rest[0]) if rest and rest[0] else None
     if words is not None:
-        how |= multi_patient.read(cipher, words)
+        how |= multi_patient.decrypt(cipher, words)
     id_, act, state, number, proposed_by, proposed_at, decided_by, decided_at = row[:8]
     return Bulk(
         id=id_,

@@ -117,7 +117,7 @@ def save(tx: Transaction, comparison: Comparison, was: Comparison | None = None)
     return comparison
 
 
-def seal(tx: Transaction, cipher: Cipher, comparison: Comparison, values: Values | None) -> None:
+def store_values(tx: Transaction, cipher: Cipher, comparison: Comparison, values: Values | None) -> None:
     """Encrypt and store the differing values, bound to the row and the patient. None deletes them."""
     body = values and cipher.seal(
         "comparison", comparison.id, comparison.patient_index, msgspec.msgpack.encode(values)
@@ -135,7 +135,7 @@ def values_of(tx: Transaction, cipher: Cipher, comparison: Comparison) -> Values
     )
 
 
-def forget_values(tx: Transaction, patients: Iterable[bytes]) -> None:
+def delete_values(tx: Transaction, patients: Iterable[bytes]) -> None:
     """Delete the stored values of patients whose consent has ended. The counters are retained."""
     tx.executemany(
         "UPDATE comparison SET body = NULL WHERE patient_index = ?", [(patient,) for patient in patients]
@@ -148,7 +148,7 @@ def by_id(tx: Transaction, id_: int) -> Comparison | None:
     return _from_row(row) if row else None
 
 
-def standing_of(tx: Transaction, pair: int) -> list[Comparison]:
+def unresolved_for_pair(tx: Transaction, pair: int) -> list[Comparison]:
     """Return a pair's comparisons that a later entry may still complete or resolve, oldest first."""
     query = (
         f"SELECT {_COLUMNS} FROM comparison WHERE pair = ? AND mended_at IS NULL "  # noqa: S608  # built from constants
@@ -163,7 +163,7 @@ def due(tx: Transaction, at: float, limit: int = 500) -> list[Comparison]:
     return [_from_row(row) for row in tx.execute(query, (at, limit)).fetchall()]
 
 
-def unanswered(tx: Transaction, kind: str, source: Side, limit: int = 200) -> list[Comparison]:
+def without_counterpart(tx: Transaction, kind: str, source: Side, limit: int = 200) -> list[Comparison]:
     """Return comparisons of records created in `source` without a known counterpart, newest first."""
     query = (
         f"SELECT {_COLUMNS} FROM comparison WHERE kind = ? AND source = ? "  # noqa: S608  # built from constants
@@ -206,7 +206,9 @@ def count(tx: Transaction, verdicts: Sequence[str], organization: str = "") -> i
     return int(tx.execute(query, [*verdicts, *values]).fetchone()[0])
 
 
-def how_many(tx: Transaction, kinds: Sequence[str], organization: str = "") -> dict[str, dict[str, int]]:
+def count_by_verdict(
+    tx: Transaction, kinds: Sequence[str], organization: str = ""
+) -> dict[str, dict[str, int]]:
     """Return the all-time number of comparisons, by kind and then by verdict."""
     query = (
         f"SELECT kind, verdict, COUNT(*) FROM comparison WHERE kind IN ({_in_list(kinds)}) "  # noqa: S608  # placeholders only
@@ -224,7 +226,7 @@ def _in_list(values: Sequence[str]) -> str:
 
 
 # ---------------------------------------------------------------- counters
-MOST_ROUNDS: Final = 2**31 - 1
+MAX_ROUND: Final = 2**31 - 1
 COUNTS: Final = ("compared", "undecided", "medmost", "gosuslugi", "emias", "both_fine")
 _ADD_COUNTS: Final = (
     f"INSERT INTO entry_count (kind, round, day, operation, organization, field, {', '.join(COUNTS)}) "  # noqa: S608  # built from constants
@@ -258,7 +260,7 @@ def _update_counters(tx: Transaction, rows: list[tuple[Any, ...]]) -> None:
     tx.executemany(_ADD_COUNTS, sorted(rows))  # a fixed order prevents row lock deadlocks
 
 
-def numbers(
+def sum_counters(
     tx: Transaction, kinds: Sequence[str], by: Sequence[str], *, round_: int | None = None, since: str = ""
 ) -> list[dict[str, Any]]:
     """Return the sums of the counters, grouped by any of kind, day, operation, organization and field.
@@ -272,7 +274,7 @@ def numbers(
         f"SELECT {', '.join(by)}, {sums} FROM entry_count WHERE {condition} AND kind IN ({_in_list(kinds)}) "  # noqa: S608  # column names come from a fixed list
         f"AND round >= ? AND round <= ? AND day >= ? GROUP BY {', '.join(by)} ORDER BY {', '.join(by)}"
     )
-    rounds = (0, MOST_ROUNDS) if round_ is None else (round_, round_)
+    rounds = (0, MAX_ROUND) if round_ is None else (round_, round_)
     rows = tx.execute(query, (*kinds, *rounds, since)).fetchall()
     return [dict(zip((*by, *COUNTS), row, strict=True)) for row in rows]
 

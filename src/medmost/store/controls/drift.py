@@ -10,11 +10,11 @@ from collections.abc import Iterable
 import msgspec
 
 from medmost.operations.results import UnknownCode
-from medmost.store.rows import put, rows_of
+from medmost.store.rows import put, select_rows
 from medmost.store.transaction import Transaction
 
-CODE_LENGTH = 64
-UNNOTICED = 3600.0
+MAX_CODE_LENGTH = 64
+DETECTION_DELAY_SECONDS = 3600.0
 """The number of seconds for which a field may have been missing before the drift was detected.
 
 Records created during this time arrived without the field.
@@ -42,7 +42,7 @@ class Drifted(msgspec.Struct, frozen=True, kw_only=True):
     ended_by: str | None = None
 
 
-def shape(tx: Transaction, system: str, kind: str) -> bytes | None:
+def load_profile(tx: Transaction, system: str, kind: str) -> bytes | None:
     row = tx.execute("SELECT body FROM shape WHERE system = ? AND kind = ?", (system, kind)).fetchone()
     return None if row is None else bytes(row[0])
 
@@ -51,21 +51,21 @@ class _Doubts(msgspec.Struct):
     doubts: dict[str, list[str]] = {}
 
 
-def doubts(tx: Transaction, system: str, kind: str) -> dict[str, list[str]]:
+def unconfirmed_missing(tx: Transaction, system: str, kind: str) -> dict[str, list[str]]:
     """Return the refs of the records in which a field is suspected to be missing, by field.
 
     Only this part of the stored schema profile is decoded.
     """
-    body = shape(tx, system, kind)
+    body = load_profile(tx, system, kind)
     return {} if body is None else msgspec.json.decode(body, type=_Doubts).doubts
 
 
-def save_shape(tx: Transaction, system: str, kind: str, body: bytes) -> None:
+def save_profile(tx: Transaction, system: str, kind: str, body: bytes) -> None:
     put(tx, "shape", "system, kind", system=system, kind=kind, body=body)
 
 
 def standing(tx: Transaction) -> list[Drifted]:
-    return rows_of(tx, Drifted, "drift", "WHERE ended_at IS NULL ORDER BY id")
+    return select_rows(tx, Drifted, "drift", "WHERE ended_at IS NULL ORDER BY id")
 
 
 def find(tx: Transaction, finding: Drifted) -> bool:
@@ -81,7 +81,7 @@ def find(tx: Transaction, finding: Drifted) -> bool:
     return inserted.rowcount == 1
 
 
-def holds(tx: Transaction, system: str, kind: str, field: str) -> bool:
+def is_field_held(tx: Transaction, system: str, kind: str, field: str) -> bool:
     """Return whether an active finding has put this field on hold."""
     query = (
         "SELECT 1 FROM drift WHERE ended_at IS NULL AND risk = 'breaking' AND system = ? AND kind "
@@ -103,11 +103,11 @@ def ended_by_mapping(tx: Transaction, kind: str, since: float) -> set[tuple[str,
     return {(row[0], row[1].partition("[]")[0]) for row in tx.execute(query, (kind, since))}
 
 
-def gone_since(tx: Transaction, finding: Drifted) -> float:
+def missing_since(tx: Transaction, finding: Drifted) -> float:
     """Return the Unix time from which records may have arrived without the field of a finding.
 
-    This is `UNNOTICED` seconds before the field was put on hold, or the time at which its new path was first
-    observed if that is earlier.
+    This is `DETECTION_DELAY_SECONDS` seconds before the field was put on hold, or the time at which its new
+    path was first observed if that is earlier.
     """
     query = "SELECT MIN(found_at) FROM drift WHERE system = ? AND kind = ? AND what = 'new' AND at = ?"
     first_observed = (
@@ -115,7 +115,7 @@ def gone_since(tx: Transaction, finding: Drifted) -> float:
         if finding.moved_to
         else None
     )
-    since = _held_since(tx, finding) - UNNOTICED
+    since = _held_since(tx, finding) - DETECTION_DELAY_SECONDS
     return since if first_observed is None else min(since, float(first_observed))
 
 
@@ -134,9 +134,9 @@ def _held_since(tx: Transaction, finding: Drifted) -> float:
 
 
 # ---------------------------------------------------------------- unknown codes
-def meet_code(tx: Transaction, system: str, kind: str, field: str, code: str, at: float) -> None:
+def count_unknown_code(tx: Transaction, system: str, kind: str, field: str, code: str, at: float) -> None:
     """Count an occurrence of a code that is missing from the dictionary."""
-    key = (system, kind, field, code[:CODE_LENGTH])
+    key = (system, kind, field, code[:MAX_CODE_LENGTH])
     tx.execute(
         "INSERT INTO unknown_code (system, kind, field, code, count, first_at, "
         "last_at) VALUES (?,?,?,?,1,?,?) "
@@ -146,11 +146,11 @@ def meet_code(tx: Transaction, system: str, kind: str, field: str, code: str, at
     )
 
 
-def forget_code(tx: Transaction, system: str, kind: str, field: str, code: str) -> None:
+def delete_unknown_code(tx: Transaction, system: str, kind: str, field: str, code: str) -> None:
     """Remove a code from the unknown codes after it has been added to a dictionary."""
-    key = (system, kind, field, code[:CODE_LENGTH])
+    key = (system, kind, field, code[:MAX_CODE_LENGTH])
     tx.execute("DELETE FROM unknown_code WHERE system = ? AND kind = ? AND field = ? AND code = ?", key)
 
 
 def unknown_codes(tx: Transaction) -> list[UnknownCode]:
-    return rows_of(tx, UnknownCode, "unknown_code", "ORDER BY kind, field, system, code")
+    return select_rows(tx, UnknownCode, "unknown_code", "ORDER BY kind, field, system, code")

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
 from medmost.store.controls.brakes import Brake
-from medmost.store.transaction import Transaction, ask_of
+from medmost.store.transaction import Transaction, query_in
 
 DELETES: Final = "deletes"
 Which = Literal["all", "deletes", "others"]
@@ -47,7 +47,7 @@ def kinds_of(brake: Brake, kinds: Iterable[str]) -> list[str]:
 def count(tx: Transaction, kinds: Sequence[str], which: Which = "all") -> dict[str, int]:
     """Return the number of blocked deliveries by kind, omitting kinds that have none."""
     query = f"SELECT delivery.kind, COUNT(*) {_HELD}{_FILTERS[which]} GROUP BY delivery.kind"
-    return {kind: int(number) for kind, number in ask_of(tx, query, (), kinds)}
+    return {kind: int(number) for kind, number in query_in(tx, query, (), kinds)}
 
 
 def page(tx: Transaction, kinds: Sequence[str], which: Which, after: int, pairs: int) -> list[HeldDelivery]:
@@ -69,7 +69,7 @@ def all_ids(tx: Transaction, kinds: Sequence[str], which: Which, limit: int) -> 
     query = (
         f"SELECT delivery.pair, delivery.side, delivery.kind {_HELD}{_FILTERS[which]} ORDER BY delivery.pair"
     )
-    rows = ask_of(tx, f"{query} LIMIT {int(limit)}", (), kinds)
+    rows = query_in(tx, f"{query} LIMIT {int(limit)}", (), kinds)
     return {f"{pair}.{side}": kind for pair, side, kind in rows}
 
 
@@ -82,7 +82,7 @@ def among(
         "JOIN pair ON pair.id = delivery.pair "
         f"WHERE delivery.state IN ('due', 'waiting') AND delivery.pair IN (?…){_FILTERS[which]}"
     )
-    rows = ask_of(tx, query, (), pairs)
+    rows = query_in(tx, query, (), pairs)
     return {f"{pair}.{side}": kind for pair, side, kind in rows if kind in kinds}
 
 

@@ -7,8 +7,8 @@ from typing import Literal
 import msgspec
 
 from medmost.store import settings
-from medmost.store.rows import put, rows_of
-from medmost.store.transaction import Asked, Transaction
+from medmost.store.rows import put, select_rows
+from medmost.store.transaction import Deferred, Transaction
 
 State = Literal["approved", "waiting", "former"]
 
@@ -27,27 +27,27 @@ class Version(msgspec.Struct, frozen=True):
     decided_by: str
 
 
-def known(tx: Transaction, state: State) -> dict[str, Version]:
+def in_state(tx: Transaction, state: State) -> dict[str, Version]:
     """Return the version of each kind that is in `state`."""
     return {
         version.kind: version
-        for version in rows_of(tx, Version, "mapping_version", "WHERE state = ?", (state,))
+        for version in select_rows(tx, Version, "mapping_version", "WHERE state = ?", (state,))
     }
 
 
-def of_hash(tx: Transaction, kind: str, hash_: str) -> Version | None:
+def by_hash(tx: Transaction, kind: str, hash_: str) -> Version | None:
     """Return the version with this hash, regardless of its state, or None if there is none."""
-    versions = rows_of(tx, Version, "mapping_version", "WHERE kind = ? AND hash = ?", (kind, hash_))
+    versions = select_rows(tx, Version, "mapping_version", "WHERE kind = ? AND hash = ?", (kind, hash_))
     return next(iter(versions), None)
 
 
-def former_seen_at(tx: Transaction, kind: str, current: str) -> float:
+def previous_stored_at(tx: Transaction, kind: str, current: str) -> float:
     """Return the Unix time at which the version before `current` was stored, or 0 if there is none."""
     query = "SELECT MAX(seen_at) FROM mapping_version WHERE kind = ? AND hash != ?"
     return float(tx.execute(query, (kind, current)).fetchone()[0] or 0.0)
 
 
-def keep(tx: Transaction, version: Version) -> None:
+def save(tx: Transaction, version: Version) -> None:
     """Store a version, and retire the version that was previously in the same state."""
     tx.execute(
         "UPDATE mapping_version SET state = 'former' WHERE kind = ? AND state = ? AND hash != ?",
@@ -61,7 +61,7 @@ def retire(tx: Transaction, kind: str, state: State) -> None:
 
 
 # ---------------------------------------------------------------- remapping progress
-def read_by(tx: Transaction, kind: str, *, locks: bool = False) -> tuple[str, int | None]:
+def remap_progress(tx: Transaction, kind: str, *, locks: bool = False) -> tuple[str, int | None]:
     """Return the version with which a kind's stored records are being remapped, and the last pair processed.
 
     The pair ID is None if remapping is complete. If `locks` is true, no other process can continue remapping
@@ -72,11 +72,11 @@ def read_by(tx: Transaction, kind: str, *, locks: bool = False) -> tuple[str, in
     return ("", None) if row is None else msgspec.json.decode(row[0], type=tuple[str, int | None])
 
 
-def ask_kinds_read(tx: Transaction) -> Asked[frozenset[str]]:
+def defer_remapping_kinds(tx: Transaction) -> Deferred[frozenset[str]]:
     """Submit a query for the kinds whose stored records still have to be remapped."""
     rows = tx.execute("SELECT name FROM setting WHERE name LIKE 'mapping_read.%' AND value NOT LIKE '%null]'")
     return lambda: frozenset(row[0].partition(".")[2] for row in rows)
 
 
-def set_read_by(tx: Transaction, kind: str, hash_: str, upto: int | None) -> None:
+def set_remap_progress(tx: Transaction, kind: str, hash_: str, upto: int | None) -> None:
     settings.set_setting(tx, f"mapping_read.{kind}", msgspec.json.encode([hash_, upto]).decode())

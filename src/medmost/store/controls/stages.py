@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from medmost.domain.stages import Stage
 from medmost.store.controls import brakes, mapping_versions
-from medmost.store.transaction import Asked, Transaction
+from medmost.store.transaction import Deferred, Transaction
 
 
 class KindStage(NamedTuple):
@@ -51,9 +51,9 @@ class Stages(dict[str, KindStage]):
         }
 
 
-def ask_stages(tx: Transaction) -> Asked[Stages]:
-    rows, fetch_stops = tx.execute("SELECT kind, stage, paused FROM stage"), brakes.ask_standing(tx)
-    fetch_remapping = mapping_versions.ask_kinds_read(tx)
+def defer_stages(tx: Transaction) -> Deferred[Stages]:
+    rows, fetch_stops = tx.execute("SELECT kind, stage, paused FROM stage"), brakes.defer_active(tx)
+    fetch_remapping = mapping_versions.defer_remapping_kinds(tx)
 
     def read() -> Stages:
         stops = fetch_stops()
@@ -71,12 +71,12 @@ def _stop_reasons(stops: Sequence[brakes.Brake], kind: str) -> str:
     """Return the reasons why a kind is blocked, listing its own stops before those for all kinds."""
     blocking = [stop for stop in stops if stop.holds(kind)]
     return ", ".join(
-        stop.detail or stop.code for stop in sorted(blocking, key=lambda stop: stop.kind == brakes.EVERYTHING)
+        stop.detail or stop.code for stop in sorted(blocking, key=lambda stop: stop.kind == brakes.ALL)
     )
 
 
 def stages(tx: Transaction) -> Stages:
-    return ask_stages(tx)()
+    return defer_stages(tx)()
 
 
 def set_stage(tx: Transaction, kind: str, stage: str) -> None:

@@ -6,7 +6,7 @@ import msgspec
 
 from medmost.domain.record import Side
 from medmost.operations.results import Proposal
-from medmost.store.rows import insert, put, rows_of
+from medmost.store.rows import insert, put, select_rows
 from medmost.store.transaction import Transaction
 
 
@@ -36,14 +36,14 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True):
 # ---------------------------------------------------------------- trials
 def all_trials(tx: Transaction) -> dict[str, Trial]:
     """Return the current or most recent trial of every kind that has had one."""
-    return {trial.kind: trial for trial in rows_of(tx, Trial, "trial", "ORDER BY kind")}
+    return {trial.kind: trial for trial in select_rows(tx, Trial, "trial", "ORDER BY kind")}
 
 
-def keep(tx: Transaction, trial: Trial) -> None:
+def save(tx: Transaction, trial: Trial) -> None:
     put(tx, "trial", "kind", **msgspec.structs.asdict(trial))
 
 
-def count_never(tx: Transaction, kind: str) -> None:
+def count_never_event(tx: Transaction, kind: str) -> None:
     """Count a never event, such as a record of the wrong patient or a duplicate record."""
     tx.execute("UPDATE trial SET never = never + 1 WHERE kind = ?", (kind,))
 
@@ -66,7 +66,7 @@ def propose(tx: Transaction, proposal: Proposal) -> None:
 
 
 def proposals(tx: Transaction) -> dict[str, Proposal]:
-    return {proposal.kind: proposal for proposal in rows_of(tx, Proposal, "proposal", "ORDER BY kind")}
+    return {proposal.kind: proposal for proposal in select_rows(tx, Proposal, "proposal", "ORDER BY kind")}
 
 
 def withdraw(tx: Transaction, kind: str) -> None:

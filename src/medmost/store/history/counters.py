@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from medmost.store.transaction import Transaction
 
 
-def add_to_books(tx: Transaction, counts: Iterable[tuple[str, str, str, int]]) -> None:
+def add_counts(tx: Transaction, counts: Iterable[tuple[str, str, str, int]]) -> None:
     """Increment the counters by the (system, kind, account, count) tuples in `counts`."""
     tx.executemany(
         "INSERT INTO books (system, kind, account, shard, count) VALUES (?,?,?,?,?) "
@@ -17,7 +17,7 @@ def add_to_books(tx: Transaction, counts: Iterable[tuple[str, str, str, int]]) -
     )
 
 
-def books(tx: Transaction) -> dict[tuple[str, str, str], int]:
+def totals(tx: Transaction) -> dict[tuple[str, str, str], int]:
     query = (
         "SELECT system, kind, account, CAST(SUM(count) AS BIGINT) FROM books GROUP BY system, kind, account"
     )

@@ -14,7 +14,7 @@ def add_event(
 ) -> None:
     """Queue an event for notification and record it in the incident history."""
     insert(tx, "event", at=at, event=event, system=system, kind=kind, code=code)
-    incidents.note(tx, at, event, system, kind, code)
+    incidents.record_event(tx, at, event, system, kind, code)
 
 
 def events_after(
@@ -24,7 +24,7 @@ def events_after(
     return tx.execute(query, (after, limit)).fetchall()
 
 
-def forget_events(tx: Transaction, ids: Iterable[int]) -> None:
+def delete_events(tx: Transaction, ids: Iterable[int]) -> None:
     """Delete the events that have been processed.
 
     They are deleted by ID and not by range, because an event with a lower ID may have been committed since

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import msgspec
 
-from medmost.store.rows import insert, rows_of
+from medmost.store.rows import insert, select_rows
 from medmost.store.transaction import Transaction
 
 LASTING = frozenset(("unreachable", "token", "brake", "page", "drift", "stale", "audit", "still", "registry"))
 """Events that open an incident until another event closes it. All other events are instantaneous."""
-ENDS = {"reachable": "unreachable"} | {f"{event}-ok": event for event in LASTING}
-TOGETHER = 3600.0
+CLOSING_EVENTS = {"reachable": "unreachable"} | {f"{event}-ok": event for event in LASTING}
+MERGE_WINDOW_SECONDS = 3600.0
 """The maximum number of seconds between identical instantaneous events that count as one incident."""
 
 
@@ -31,13 +31,13 @@ class Trouble(msgspec.Struct, frozen=True):
     count: int
 
 
-def note(tx: Transaction, at: float, event: str, system: str, kind: str, code: str) -> None:
+def record_event(tx: Transaction, at: float, event: str, system: str, kind: str, code: str) -> None:
     """Record an event, which opens an incident, is added to an existing incident, or closes one."""
     scope = (system, kind)
-    if event in ENDS:  # a closing event without a code closes the incidents of all codes
+    if event in CLOSING_EVENTS:  # a closing event without a code closes the incidents of all codes
         query = "UPDATE trouble SET until = ? WHERE event = ? AND system = ? AND kind = ? AND until IS NULL"
         code_filter = " AND code = ?" if code else ""
-        tx.execute(query + code_filter, (at, ENDS[event], *scope, *([code] if code else [])))
+        tx.execute(query + code_filter, (at, CLOSING_EVENTS[event], *scope, *([code] if code else [])))
         return
     is_lasting = event in LASTING
     update = (
@@ -45,7 +45,13 @@ def note(tx: Transaction, at: float, event: str, system: str, kind: str, code: s
         "= ? AND code = ?"
     )
     ongoing = "until IS NULL" if is_lasting else "until > ?"
-    values = (None if is_lasting else at, event, *scope, code, *(() if is_lasting else (at - TOGETHER,)))
+    values = (
+        None if is_lasting else at,
+        event,
+        *scope,
+        code,
+        *(() if is_lasting else (at - MERGE_WINDOW_SECONDS,)),
+    )
     if tx.execute(f"{update} AND {ongoing}", values).rowcount:
         return
     until = None if is_lasting else at
@@ -55,4 +61,4 @@ def note(tx: Transaction, at: float, event: str, system: str, kind: str, code: s
 def since(tx: Transaction, moment: float, limit: int) -> list[Trouble]:
     """Return the incidents that were ongoing at or after `moment`, newest first."""
     clauses = "WHERE until IS NULL OR until >= ? ORDER BY since DESC LIMIT ?"
-    return rows_of(tx, Trouble, "trouble", clauses, (moment, limit))
+    return select_rows(tx, Trouble, "trouble", clauses, (moment, limit))

@@ -16,24 +16,31 @@ import orjson
 import rfc8785
 
 from medmost.crypto.cipher import Cipher
-from medmost.store.history.journal_chain import START, ChainCheck, ConfirmedHead, Fault, chain, day_and_hour
+from medmost.store.history.journal_chain import (
+    START,
+    ChainCheck,
+    ConfirmedHead,
+    Fault,
+    chain,
+    format_utc_time,
+)
 from medmost.store.rows import put
-from medmost.store.transaction import Asked, Transaction
+from medmost.store.transaction import Deferred, Transaction
 
-CUT = "journal.cut."
+CHAIN_START_PREFIX = "journal.cut."
 LATEST = 1e18  # later than any entry
 PAGE = 10_000
-PROGRAM = "medmost"
+SYSTEM_ACTOR = "medmost"
 """The actor of the actions that medmost performs automatically."""
 ENTRIES = 50
 """The number of entries fetched per query. It is small because each entry may list a full page of pairs."""
 
 
-Head = Asked[tuple[int, bytes] | None]
+Head = Deferred[tuple[int, bytes] | None]
 """The deferred sequence number and hash of a writer's last entry."""
 
 
-def ask_head(tx: Transaction, writer: str) -> Head:
+def defer_head(tx: Transaction, writer: str) -> Head:
     rows = tx.execute("SELECT seq, hash FROM journal WHERE writer = ? ORDER BY seq DESC LIMIT 1", (writer,))
     return rows.fetchone
 
@@ -58,7 +65,7 @@ def append(
 
     `after` is the chain head, if it was queried earlier and nothing has been appended since.
     """
-    head = (after or ask_head(tx, writer))()
+    head = (after or defer_head(tx, writer))()
     seq, previous = (head[0] + 1, head[1]) if head else (1, START)
     text = _canonical({"seq": seq, "at": round(at, 3), "writer": writer, **entry})
     tx.execute(
@@ -147,24 +154,24 @@ def heads(tx: Transaction) -> dict[str, tuple[int, bytes]]:
     return {row[0]: tuple(tx.execute(query, row).fetchone()) for row in tx.execute(_WRITERS).fetchall()}
 
 
-def begin_at(tx: Transaction, cipher: Cipher, writer: str, seq: int, digest: bytes) -> None:
+def set_chain_start(tx: Transaction, cipher: Cipher, writer: str, seq: int, digest: bytes) -> None:
     """Record that a writer's chain now starts after entry `seq`.
 
     The record is signed, so that the chain cannot be pruned without the key.
     """
     payload = rfc8785.dumps([writer, seq, digest.hex()])
     value = json.dumps({"cut": payload.decode(), "signature": cipher.sign(payload).hex()})
-    put(tx, "setting", "name", name=f"{CUT}{writer}", value=value)
+    put(tx, "setting", "name", name=f"{CHAIN_START_PREFIX}{writer}", value=value)
 
 
-def beginnings(tx: Transaction, cipher: Cipher) -> dict[str, tuple[int, bytes]]:
+def chain_starts(tx: Transaction, cipher: Cipher) -> dict[str, tuple[int, bytes]]:
     """Return the sequence number and hash of each writer's last deleted entry.
 
     The sequence number is 0 if nothing was deleted or the signature is invalid.
     """
     starts = dict.fromkeys((row[0] for row in tx.execute(_WRITERS).fetchall()), (0, START))
     query = "SELECT value FROM setting WHERE substr(name, 1, ?) = ?"
-    for (text,) in tx.execute(query, (len(CUT), CUT)).fetchall():
+    for (text,) in tx.execute(query, (len(CHAIN_START_PREFIX), CHAIN_START_PREFIX)).fetchall():
         stored = json.loads(text)
         if cipher.sign(stored["cut"].encode()).hex() == stored["signature"]:
             writer, seq, digest = json.loads(stored["cut"])
@@ -193,14 +200,14 @@ def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = (
                 for writer, (seq, digest) in signed_heads
             ]
         else:
-            when = day_and_hour(at)
+            when = format_utc_time(at)
             faults.append(
                 Fault(
                     f"контрольная точка {when} изменена или подписана другим ключом",
                     f"the checkpoint of {when} was changed, or its signature is of another key",
                 )
             )
-    check = ChainCheck(beginnings(tx, cipher), heads)
+    check = ChainCheck(chain_starts(tx, cipher), heads)
     for writer, seq, entry, digest in entries(tx):
         check.take(writer, seq, entry.encode(), digest)
     return faults + check.finish()
@@ -242,7 +249,7 @@ def newest(
     params: list[float | str] = [before if before is not None else LATEST, since]
     if by_people:
         conditions.append("entry LIKE ? AND entry NOT LIKE ?")
-        params += ['%"actor":%', f'%"actor":"{PROGRAM}"%']
+        params += ['%"actor":%', f'%"actor":"{SYSTEM_ACTOR}"%']
     for name, value in (('"act":', act), ('"actor":', actor), ("", way)):
         if value:
             # canonical JSON has only one encoding of each member
@@ -254,19 +261,19 @@ def newest(
     return [row[0] for row in tx.execute(query, (*params, limit))]
 
 
-def by_people(tx: Transaction, since: float, limit: int) -> list[str]:
+def with_actor(tx: Transaction, since: float, limit: int) -> list[str]:
     """Return the entries written at or after `since` that have an actor, newest first."""
     query = "SELECT entry FROM journal WHERE at >= ? AND entry LIKE ? ORDER BY at DESC LIMIT ?"
     return [row[0] for row in tx.execute(query, (since, '%"actor":%', limit))]
 
 
-def last_of(tx: Transaction, pair: int) -> str:
+def pair_version(tx: Transaction, pair: int) -> str:
     """Return an opaque version string that changes with each entry about the pair."""
     query = "SELECT COUNT(*), COALESCE(MAX(seq), 0) FROM journal_pair WHERE pair = ?"
     return ".".join(str(number) for number in tx.execute(query, (pair,)).fetchone())
 
 
-def story(tx: Transaction, pair: int, limit: int = 200) -> list[str]:
+def pair_history(tx: Transaction, pair: int, limit: int = 200) -> list[str]:
     """Return the entries about a pair, oldest first."""
     query = (
         "SELECT entry FROM journal JOIN journal_pair AS named USING (writer, seq) "

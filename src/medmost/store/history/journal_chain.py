@@ -35,7 +35,7 @@ def chain(previous: bytes, text: bytes) -> bytes:
     return hashlib.sha256(previous + text).digest()
 
 
-def day_and_hour(at: float) -> str:
+def format_utc_time(at: float) -> str:
     return datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%d %H:%M UTC")
 
 
@@ -109,7 +109,7 @@ class ChainCheck:
             later = [head for seq, head in state.heads.items() if seq > state.seq]
             if later:
                 last = max(later, key=lambda head: head.seq)
-                when = day_and_hour(min(head.at for head in later))
+                when = format_utc_time(min(head.at for head in later))
                 self._report(
                     f"{writer}: конец отрезан, нет записей {state.seq + 1}–{last.seq}: "
                     f"они были в контрольной точке {when}",
@@ -143,7 +143,7 @@ class ChainCheck:
         if state.rewritten:
             return
         state.rewritten = True
-        when, first = day_and_hour(head.at), min(state.confirmed + 1, head.seq)
+        when, first = format_utc_time(head.at), min(state.confirmed + 1, head.seq)
         self._report(
             f"{head.writer}: записи {first}–{head.seq} не те, что были в контрольной точке {when}: "
             "их изменили, удалили или добавили и пересчитали отпечатки",

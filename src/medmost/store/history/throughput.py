@@ -11,15 +11,15 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from medmost.store.transaction import Transaction, alone
+from medmost.store.transaction import Transaction, lock_exclusive
 
-STEP: Final = 10
+BUCKET_SECONDS: Final = 10
 """The width of a time bucket in seconds."""
-COARSE: Final = 600
+COARSE_BUCKET_SECONDS: Final = 600
 """The width of a time bucket in seconds, for data that is older than a day."""
-FINE_FOR: Final = 86_400.0
-KEPT_FOR: Final = 31 * 86_400.0
-LIMITS: Final = (
+FINE_RETENTION_SECONDS: Final = 86_400.0
+RETENTION_SECONDS: Final = 31 * 86_400.0
+LATENCY_BOUNDS: Final = (
     0.1,
     0.2,
     0.3,
@@ -51,8 +51,8 @@ class Throughput:
 
     def carried(self, system: str, at: float, seconds: float) -> None:
         """Count a write to `system` that was confirmed at `at`, `seconds` after the change was detected."""
-        within = LIMITS[min(bisect_left(LIMITS, seconds), len(LIMITS) - 1)]
-        self._counts[int(at) // STEP * STEP, system, within] += 1
+        within = LATENCY_BOUNDS[min(bisect_left(LATENCY_BOUNDS, seconds), len(LATENCY_BOUNDS) - 1)]
+        self._counts[int(at) // BUCKET_SECONDS * BUCKET_SECONDS, system, within] += 1
 
     def take(self) -> Counts:
         """Return the accumulated counts and reset them."""
@@ -80,9 +80,9 @@ def since(tx: Transaction, start: float, step: int) -> list[tuple[int, str, floa
 
 def downsample(tx: Transaction, now: float) -> None:
     """Merge the buckets older than a day into coarse buckets, and delete those older than a month."""
-    alone(tx)  # concurrent runs would count the same buckets twice
-    tx.execute("DELETE FROM pulse WHERE at < ?", (int(now - KEPT_FOR),))
-    fine_since = int(now - FINE_FOR) // COARSE * COARSE
-    coarse_rows = [row for row in since(tx, 0, COARSE) if row[0] < fine_since]
+    lock_exclusive(tx)  # concurrent runs would count the same buckets twice
+    tx.execute("DELETE FROM pulse WHERE at < ?", (int(now - RETENTION_SECONDS),))
+    fine_since = int(now - FINE_RETENTION_SECONDS) // COARSE_BUCKET_SECONDS * COARSE_BUCKET_SECONDS
+    coarse_rows = [row for row in since(tx, 0, COARSE_BUCKET_SECONDS) if row[0] < fine_since]
     tx.execute("DELETE FROM pulse WHERE at < ?", (fine_since,))
     add(tx, {(at, system, within): count for at, system, within, count in coarse_rows})

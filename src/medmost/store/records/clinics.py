@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from medmost.store.rows import insertion
+from medmost.store.rows import insert_statement
 from medmost.store.transaction import Transaction
 
 
 def save(tx: Transaction, clinics: Iterable[tuple[int, str]]) -> None:
     """Store (pair ID, organization OID) rows, replacing the previous organization of each pair."""
-    tx.executemany(insertion("record_clinic", ("pair", "organization"), "pair"), clinics)
+    tx.executemany(insert_statement("record_clinic", ("pair", "organization"), "pair"), clinics)
 
 
 def organizations(tx: Transaction, limit: int) -> list[str]:

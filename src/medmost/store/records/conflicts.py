@@ -9,10 +9,10 @@ import msgspec
 import orjson
 
 from medmost.crypto.cipher import Cipher
-from medmost.store.filters import EVERYTHING, Narrowing
+from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.records import counts
 from medmost.store.rows import insert
-from medmost.store.transaction import Asked, Transaction, ask_of
+from medmost.store.transaction import Deferred, Transaction, query_in
 
 
 class Conflict(msgspec.Struct, kw_only=True):
@@ -48,10 +48,10 @@ class DetectedConflict(msgspec.Struct):
     patient: bytes | None = None
 
 
-def query_open(tx: Transaction, pairs: Iterable[int]) -> Asked[dict[int, dict[str, tuple[int, int]]]]:
+def query_open(tx: Transaction, pairs: Iterable[int]) -> Deferred[dict[int, dict[str, tuple[int, int]]]]:
     """Query the versions of open conflicts, keyed by pair ID and then by field."""
     query = "SELECT pair, field, g_version, e_version FROM conflict WHERE state = 'open' AND pair IN (?…)"
-    rows = ask_of(tx, query, (), sorted(set(pairs)))
+    rows = query_in(tx, query, (), sorted(set(pairs)))
 
     def read() -> dict[int, dict[str, tuple[int, int]]]:
         versions: dict[int, dict[str, tuple[int, int]]] = {}
@@ -181,7 +181,7 @@ class ConflictFilter(msgspec.Struct, frozen=True, kw_only=True):
     kinds: Sequence[str] = ()
     field: str = ""
     order: str = "oldest"
-    narrowing: Narrowing = EVERYTHING
+    narrowing: RecordFilter = NO_FILTER
 
     def where(self) -> tuple[str, list[Any]]:
         conditions, values = self.narrowing.where("pair", "opened_at")
@@ -223,7 +223,7 @@ def count_matching(tx: Transaction, choice: ConflictFilter) -> int:
 
     Rows are counted only for a filter by field, clinic, patient or age. Other totals are precomputed.
     """
-    if not choice.field and choice.narrowing.is_everything:
+    if not choice.field and choice.narrowing.matches_all:
         return count(tx, choice.state, choice.kinds)
     where, values = choice.where()
     return int(tx.execute(f"SELECT COUNT(*) FROM conflict WHERE {where}", values).fetchone()[0])  # noqa: S608  # values are bound parameters
@@ -253,7 +253,7 @@ def by_id(tx: Transaction, cipher: Cipher, id_: int) -> Conflict | None:
 
 
 def by_ids(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> list[Conflict]:
-    rows = ask_of(tx, f"SELECT {_COLUMNS} FROM conflict WHERE id IN (?…)", (), ids)  # noqa: S608  # interpolates only constants
+    rows = query_in(tx, f"SELECT {_COLUMNS} FROM conflict WHERE id IN (?…)", (), ids)  # noqa: S608  # interpolates only constants
     return [_decrypt_row(row, cipher) for row in rows]
 
 

@@ -11,9 +11,9 @@ from typing import Any
 import msgspec
 
 from medmost.domain.states import DeliveryState
-from medmost.store.clock import SAME_TIME
-from medmost.store.filters import EVERYTHING, Narrowing
-from medmost.store.transaction import PART, Asked, Rows, Transaction, ask_of
+from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
+from medmost.store.filters import NO_FILTER, RecordFilter
+from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, Transaction, query_in
 
 MAX_WAIT_SECONDS = 7200.0
 """Upper bound for any wait, in seconds. Retry-After is capped at one hour.
@@ -61,9 +61,9 @@ def _from_row(row: tuple[Any, ...]) -> Delivery:
     return delivery
 
 
-def query_by_pairs(tx: Transaction, pairs: Iterable[int]) -> Asked[dict[tuple[int, str], Delivery]]:
+def query_by_pairs(tx: Transaction, pairs: Iterable[int]) -> Deferred[dict[tuple[int, str], Delivery]]:
     """Query the deliveries of the given pairs, keyed by pair ID and side."""
-    rows = ask_of(tx, f"SELECT {COLUMNS} FROM delivery WHERE pair IN (?…)", (), sorted(set(pairs)))  # noqa: S608  # interpolates only constants
+    rows = query_in(tx, f"SELECT {COLUMNS} FROM delivery WHERE pair IN (?…)", (), sorted(set(pairs)))  # noqa: S608  # interpolates only constants
     return lambda: {(row[0], row[1]): _from_row(row) for row in rows}
 
 
@@ -76,7 +76,7 @@ def list_dead(
     after: int = 0,
     limit: int | None = None,
     kinds: Sequence[str] = (),
-    narrowing: Narrowing = EVERYTHING,
+    narrowing: RecordFilter = NO_FILTER,
 ) -> list[Delivery]:
     """Return up to `limit` dead deliveries with pair IDs above `after`, ordered by pair and side.
 
@@ -89,12 +89,12 @@ def list_dead(
     return [_from_row(row) for row in rows]
 
 
-def count_dead(tx: Transaction, kinds: Sequence[str] = (), narrowing: Narrowing = EVERYTHING) -> int:
+def count_dead(tx: Transaction, kinds: Sequence[str] = (), narrowing: RecordFilter = NO_FILTER) -> int:
     where, values = _dead_filter(kinds, narrowing)
     return int(tx.execute(f"SELECT COUNT(*) FROM delivery WHERE {where}", values).fetchone()[0])  # noqa: S608  # values are bound parameters
 
 
-def _dead_filter(kinds: Sequence[str], narrowing: Narrowing) -> tuple[str, list[Any]]:
+def _dead_filter(kinds: Sequence[str], narrowing: RecordFilter) -> tuple[str, list[Any]]:
     where, values = narrowing.where("pair", "first_at")
     kind_filter = f"AND kind IN ({','.join('?' * len(kinds))}) " if kinds else ""
     return f"state = 'dead' {kind_filter}{where}", [*kinds, *values]
@@ -129,7 +129,7 @@ def remove(tx: Transaction, keys: Iterable[tuple[int, str]]) -> None:
     for pair, side in keys:
         pairs_by_side.setdefault(side, []).append(pair)
     for side, pair_ids in pairs_by_side.items():
-        ask_of(tx, "DELETE FROM delivery WHERE side = ? AND pair IN (?…)", (side,), pair_ids)
+        query_in(tx, "DELETE FROM delivery WHERE side = ? AND pair IN (?…)", (side,), pair_ids)
 
 
 _IS_WAITING = "state IN ('waiting', 'awaiting_answer')"
@@ -169,7 +169,7 @@ def clock_set_back(tx: Transaction, seconds: float, now: float, lease: float) ->
         seconds: How far the clock was set back.
         lease: The duration of a lease, in seconds.
     """
-    threshold = now + SAME_TIME
+    threshold = now + CLOCK_TOLERANCE_SECONDS
     # Run this before adjusting `first_at`, which is the time a wait was stored if the row was never claimed.
     tx.execute(
         "UPDATE delivery SET not_before = not_before - ?, lease_until = lease_until - ? "
@@ -197,7 +197,7 @@ def latest(tx: Transaction) -> float:
     return max(float(last_created or 0.0), float(tx.execute(last_wait_query).fetchone()[0] or 0.0))
 
 
-def query_first_ranks(tx: Transaction, side: str, kinds: Iterable[str]) -> Asked[list[tuple[int, str]]]:
+def query_first_ranks(tx: Transaction, side: str, kinds: Iterable[str]) -> Deferred[list[tuple[int, str]]]:
     """Query the lowest (rank, kind) of each kind's due deliveries to `side`, parents first."""
     names = list(kinds)
     subquery = (
@@ -301,6 +301,6 @@ def any_waiting_for(tx: Transaction, prefix: str) -> bool:
 
 def release_waiting(tx: Transaction, side: str, reasons: Sequence[str]) -> list[Rows]:
     """Mark the deliveries to `side` that are waiting for one of `reasons` as due."""
-    batches = [reasons[start : start + PART] for start in range(0, len(reasons), PART)]
+    batches = [reasons[start : start + MAX_IN_VALUES] for start in range(0, len(reasons), MAX_IN_VALUES)]
     query = "UPDATE delivery SET state = 'due' WHERE state = 'waiting' AND side = ? AND reason IN ({})"
     return [tx.execute(query.format(",".join("?" * len(batch))), (side, *batch)) for batch in batches]

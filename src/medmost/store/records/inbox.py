@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from medmost.store.transaction import Transaction, ask_of
+from medmost.store.transaction import Transaction, query_in
 
 
 def store_webhook_ids(tx: Transaction, side: str, ids: Sequence[str], at: float) -> set[str]:
@@ -16,7 +16,9 @@ def store_webhook_ids(tx: Transaction, side: str, ids: Sequence[str], at: float)
 
 def known_webhooks(tx: Transaction, side: str, ids: Sequence[str]) -> set[str]:
     """Return the webhook IDs in `ids` that have already been received."""
-    return {row[0] for row in ask_of(tx, "SELECT id FROM inbox WHERE side = ? AND id IN (?…)", (side,), ids)}
+    return {
+        row[0] for row in query_in(tx, "SELECT id FROM inbox WHERE side = ? AND id IN (?…)", (side,), ids)
+    }
 
 
 def last_received_at(tx: Transaction, side: str) -> float | None:

@@ -13,8 +13,8 @@ from medmost.domain.consent import Suspension
 from medmost.domain.identity import Person
 from medmost.store.records import cursors
 from medmost.store.records import patients as patient_store
-from medmost.store.rows import insert_numbered
-from medmost.store.transaction import Asked, Transaction, alone, ask_of
+from medmost.store.rows import insert_returning_id
+from medmost.store.transaction import Deferred, Transaction, lock_exclusive, query_in
 
 
 class Link(msgspec.Struct, kw_only=True):
@@ -126,7 +126,7 @@ def add(
 
     Return None if the account, the policy or another policy number of the patient already has an active link.
     """
-    alone(tx)
+    lock_exclusive(tx)
     policy = patient_index(cipher, policy_number)
     account_index = cipher.blind("account", account)
     account_link = tx.execute(
@@ -137,7 +137,7 @@ def add(
     body = {"account": account, "policy_number": policy_number, "consent": consent, "holder": holder}
     if cipher.was_erased(policy):  # the patient's records have been skipped since the erasure
         cursors.rewind_all(tx)
-    return insert_numbered(
+    return insert_returning_id(
         tx,
         "link",
         policy_index=policy,
@@ -164,7 +164,7 @@ def add_waiting(
 
     If an identical link is already waiting, return its ID instead.
     """
-    alone(tx)
+    lock_exclusive(tx)
     policy, account_index = patient_index(cipher, policy_number), cipher.blind("account", account)
     query = (
         "SELECT id FROM link WHERE state = 'waiting' AND policy_index = ? AND account_index = ? "
@@ -174,7 +174,7 @@ def add_waiting(
     if existing is not None:
         return int(existing[0])
     body = {"account": account, "policy_number": policy_number, "consent": consent, "birth_date": birth_date}
-    return insert_numbered(
+    return insert_returning_id(
         tx,
         "link",
         policy_index=policy,
@@ -223,18 +223,20 @@ def any_active(tx: Transaction) -> bool:
 def active(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
     """Return the patients in `patients` that have an active link."""
     query = "SELECT policy_index FROM link WHERE state = 'active' AND policy_index IN (?…)"
-    return {row[0] for row in ask_of(tx, query, (), sorted(set(patients)))}
+    return {row[0] for row in query_in(tx, query, (), sorted(set(patients)))}
 
 
 def statuses(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> dict[bytes, LinkStatus]:
     """Return the active links that are stored under exactly these policy numbers."""
-    return _statuses(ask_of(tx, f"{_STATUS_QUERY}(?…)", (), sorted(set(patients))), cipher)
+    return _statuses(query_in(tx, f"{_STATUS_QUERY}(?…)", (), sorted(set(patients))), cipher)
 
 
-def query_statuses(tx: Transaction, cipher: Cipher, pairs: Iterable[int]) -> Asked[dict[bytes, LinkStatus]]:
+def query_statuses(
+    tx: Transaction, cipher: Cipher, pairs: Iterable[int]
+) -> Deferred[dict[bytes, LinkStatus]]:
     """Query `statuses` for the patients of the given pairs."""
     query = f"{_STATUS_QUERY}(SELECT patient_index FROM pair WHERE id IN (?…))"  # noqa: S608  # interpolates only constants
-    rows = ask_of(tx, query, (), sorted(set(pairs)))
+    rows = query_in(tx, query, (), sorted(set(pairs)))
     return lambda: _statuses(rows, cipher)
 
 
@@ -251,14 +253,14 @@ def _unsuspended(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
     query = (
         "SELECT policy_index FROM link WHERE state = 'active' AND suspension = '' AND policy_index IN (?…)"
     )
-    return {row[0] for row in ask_of(tx, query, (), sorted(set(patients)))}
+    return {row[0] for row in query_in(tx, query, (), sorted(set(patients)))}
 
 
-def query_linked_patients(tx: Transaction, pairs: Iterable[int]) -> Asked[set[bytes]]:
+def query_linked_patients(tx: Transaction, pairs: Iterable[int]) -> Deferred[set[bytes]]:
     """Query which patients of the given pairs have an active link."""
     patients_query = "SELECT patient_index FROM pair WHERE id IN (?…)"
     query = f"SELECT policy_index FROM link WHERE state = 'active' AND policy_index IN ({patients_query})"  # noqa: S608  # interpolates only constants
-    rows = ask_of(tx, query, (), sorted(set(pairs)))
+    rows = query_in(tx, query, (), sorted(set(pairs)))
     return lambda: {row[0] for row in rows}
 
 
@@ -329,7 +331,7 @@ def _read(
 ) -> list[Link]:
     """Load links. `clause` is appended to the SELECT, and `among` supplies the values for its ``(?…)``."""
     query = f"SELECT {_COLUMNS} FROM link {clause}"  # noqa: S608  # interpolates only constants
-    rows = tx.execute(query, values) if among is None else ask_of(tx, query, (), sorted(set(among)))
+    rows = tx.execute(query, values) if among is None else query_in(tx, query, (), sorted(set(among)))
     return [_decrypt_row(row, cipher) for row in rows]
 
 
@@ -364,7 +366,7 @@ def save(tx: Transaction, cipher: Cipher, changed: Sequence[Link]) -> None:
     """Store changes to active links. The links may exchange their policy numbers."""
     if not changed:
         return
-    alone(tx)  # Exclusive lock: sends in progress finish first, and later ones see the change.
+    lock_exclusive(tx)  # Exclusive lock: sends in progress finish first, and later ones see the change.
     # Take the links out of the unique index on the policy number first.
     tx.executemany("UPDATE link SET state = 'waiting' WHERE id = ?", [(link.id,) for link in changed])
     in_body = (
@@ -384,8 +386,8 @@ def save(tx: Transaction, cipher: Cipher, changed: Sequence[Link]) -> None:
 def ids_of_policies(tx: Transaction, pairs: Iterable[int], patients: Iterable[bytes]) -> set[int]:
     """Return the active links that belong to one of these policy pairs or policy numbers."""
     query = "SELECT id, state FROM link WHERE {} IN (?…)"
-    by_pair = ask_of(tx, query.format("policy_pair"), (), sorted(set(pairs)))
-    by_number = ask_of(tx, query.format("policy_index"), (), sorted(set(patients)))
+    by_pair = query_in(tx, query.format("policy_pair"), (), sorted(set(pairs)))
+    by_number = query_in(tx, query.format("policy_index"), (), sorted(set(patients)))
     return {id_ for id_, state in (*by_pair, *by_number) if state == "active"}
 
 
@@ -414,7 +416,7 @@ def count_suspended(tx: Transaction) -> int:
 
 def revoke(tx: Transaction, id_: int, at: float) -> bytes | None:
     """Revoke an active or waiting link. Return its patient index, or None if there is no such link."""
-    alone(tx)  # Exclusive lock: sends in progress finish first, and later ones see the revoked link.
+    lock_exclusive(tx)  # Exclusive lock: sends in progress finish first, and later ones see the revoked link.
     row = tx.execute(
         "UPDATE link SET state = 'revoked', revoked_at = ? WHERE id = ? AND state IN ('active', 'waiting') "
         "RETURNING policy_index",

@@ -16,9 +16,9 @@ from medmost.domain.brakes import FieldFlip
 from medmost.domain.record import BOTH, Pair, SideState, Wanted
 from medmost.domain.states import Hold, PairState, Presence
 from medmost.store import settings
-from medmost.store.filters import EVERYTHING, Narrowing
+from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.records import counts, patients
-from medmost.store.transaction import Asked, Shared, Transaction, alone, ask_of
+from medmost.store.transaction import Deferred, SharedTransaction, Transaction, lock_exclusive, query_in
 
 TABLE = "pair"
 READ_BATCH_SIZE = 250
@@ -180,7 +180,7 @@ def by_ids(tx: Transaction, cipher: Cipher, ids: Iterable[int]) -> dict[int, Pai
 
 def query_by_ids(
     tx: Transaction, cipher: Cipher, ids: Iterable[int], kept: Mapping[int, PairRow] = MappingProxyType({})
-) -> Asked[dict[int, PairRow]]:
+) -> Deferred[dict[int, PairRow]]:
     """Query pairs by ID. If the database has row locks, acquire them in ID order to avoid deadlocks.
 
     `kept` is the caller's cache of pairs as they were last saved. A cached pair whose row version is still
@@ -188,7 +188,7 @@ def query_by_ids(
     """
     sorted_ids = sorted(set(ids))
     cached_ids = [id_ for id_ in sorted_ids if id_ in kept]
-    versions = ask_of(tx, f"SELECT id, row_version FROM pair WHERE {_BY_IDS_LOCKED}", (), cached_ids)  # noqa: S608  # interpolates only constants
+    versions = query_in(tx, f"SELECT id, row_version FROM pair WHERE {_BY_IDS_LOCKED}", (), cached_ids)  # noqa: S608  # interpolates only constants
     uncached = _query_full_rows(tx, cipher, [id_ for id_ in sorted_ids if id_ not in kept])
 
     def read() -> dict[int, PairRow]:
@@ -199,30 +199,30 @@ def query_by_ids(
     return read
 
 
-def _query_full_rows(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> Asked[dict[int, PairRow]]:
+def _query_full_rows(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> Deferred[dict[int, PairRow]]:
     """Query full rows in batches, so that a database server reads the next batch while one is decrypted."""
     query = f"SELECT {_COLUMNS} FROM pair WHERE {_BY_IDS_LOCKED}"  # noqa: S608  # interpolates only constants
     first, *later = [
         ids[start : start + READ_BATCH_SIZE] for start in range(0, len(ids), READ_BATCH_SIZE)
     ] or [()]
-    first_rows = ask_of(tx, query, (), first)
+    first_rows = query_in(tx, query, (), first)
 
     def read() -> dict[int, PairRow]:
         loaded, prefetched = {}, first_rows
         for batch in (*later, ()):
-            rows, prefetched = list(prefetched), ask_of(tx, query, (), batch)
+            rows, prefetched = list(prefetched), query_in(tx, query, (), batch)
             loaded.update({row[0]: _decrypt_row(row, cipher) for row in rows})
         return loaded
 
     return read
 
 
-def query_by_keys(tx: Transaction, kind: str, keys: Iterable[bytes]) -> Asked[dict[bytes, list[int]]]:
+def query_by_keys(tx: Transaction, kind: str, keys: Iterable[bytes]) -> Deferred[dict[bytes, list[int]]]:
     """Query the IDs of the pairs that have one of these natural keys and are not closed."""
     query = "SELECT key_index, id FROM pair WHERE kind = ? AND state != 'closed' AND key_index IN (?…)"
     sorted_keys = sorted(set(keys))
     # Live and non-live keys have separate indexes.
-    live, others = (ask_of(tx, f"{query} AND key_live = {live}", (kind,), sorted_keys) for live in (1, 0))
+    live, others = (query_in(tx, f"{query} AND key_live = {live}", (kind,), sorted_keys) for live in (1, 0))
 
     def read() -> dict[bytes, list[int]]:
         ids_by_key: dict[bytes, list[int]] = {}
@@ -249,7 +249,7 @@ def ids_in_states(
     states: Sequence[str],
     limit: int,
     after: int = 0,
-    narrowing: Narrowing = EVERYTHING,
+    narrowing: RecordFilter = NO_FILTER,
     also: str = "",
 ) -> list[int]:
     """Return the IDs above `after` of pairs with the given kinds and states, oldest first.
@@ -321,14 +321,14 @@ def still_open(tx: Transaction, id_: int) -> int | None:
 
 def next_id(tx: Transaction) -> int:
     """Return a pair ID that this database has never used. Origin IDs in remote records contain pair IDs."""
-    alone(tx)
+    lock_exclusive(tx)
     highest = tx.execute("SELECT COALESCE(MAX(id), 0) FROM pair").fetchone()[0]
     return max(int(highest), int(settings.setting(tx, ID_FLOOR) or 0)) + 1
 
 
 def reserve_ids(tx: Transaction, upto: int) -> None:
     """Reserve all IDs up to `upto`, because their pairs were deleted or are newer than a restored backup."""
-    alone(tx)
+    lock_exclusive(tx)
     settings.set_setting(tx, ID_FLOOR, str(max(upto, int(settings.setting(tx, ID_FLOOR) or 0))))
 
 
@@ -355,7 +355,7 @@ def save(
     rekeyed = sorted(given_up) if given_up is not None else [row.pair.id for row in ordered]
     if rekeyed and len(ordered) > 1:
         tx.executemany("UPDATE pair SET key_live = 0 WHERE id = ?", [(id_,) for id_ in rekeyed])
-    if isinstance(tx, Shared):
+    if isinstance(tx, SharedTransaction):
         tx.executemany(_SAVE, (_encrypt_row(row, cipher, whole=True) for row in ordered))
     else:
         _save_sqlite(tx, cipher, ordered, set(rekeyed))

@@ -12,7 +12,7 @@ from typing import Literal
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Pair
 from medmost.store.rows import put
-from medmost.store.transaction import Asked, Transaction, alone, ask_of
+from medmost.store.transaction import Deferred, Transaction, lock_exclusive, query_in
 
 IS_POLICY = "kind || '' = 'policy'"
 """Kind condition for queries that look up pairs by patient.
@@ -24,13 +24,13 @@ A plain `kind = 'policy'` makes SQLite use the index on the kind and scan every 
 def add_previous_numbers(tx: Transaction, rows: Sequence[tuple[bytes, int]]) -> None:
     """Store previous policy numbers as (patient index, policy pair ID) rows."""
     if rows:
-        alone(tx)
+        lock_exclusive(tx)
     tx.executemany(
         "INSERT INTO former_patient (patient_index, pair) VALUES (?,?) ON CONFLICT DO NOTHING", rows
     )
 
 
-def query_any_renumbered(tx: Transaction) -> Asked[bool]:
+def query_any_renumbered(tx: Transaction) -> Deferred[bool]:
     """Query whether any policy has been renumbered. Usually none has, and callers can skip the lookups."""
     rows = tx.execute("SELECT 1 FROM former_patient LIMIT 1")
     return lambda: rows.fetchone() is not None
@@ -80,7 +80,7 @@ def relate(tx: Transaction, pair: int, other: int, relation: Relation) -> None:
 
     `other` is the linked policy. Policies that are already grouped with `pair` move to its group too.
     """
-    alone(tx)
+    lock_exclusive(tx)
     if relation == "same":
         numbers_query = "SELECT patient_index, id FROM pair WHERE id IN (?,?) AND patient_index IS NOT NULL"
         # Store both numbers so that they still resolve after either pair is closed.
@@ -112,7 +112,7 @@ def of_same_patient(tx: Transaction, pair: int) -> list[int]:
 
 def separate(tx: Transaction, pair: int) -> None:
     """Remove a policy from its group. The other policies stay grouped."""
-    alone(tx)
+    lock_exclusive(tx)
     members = of_same_patient(tx, pair)
     tx.executemany("DELETE FROM person_policy WHERE pair = ? AND state = 'same'", [(id_,) for id_ in members])
     first, *others = [id_ for id_ in members if id_ != pair]
@@ -123,14 +123,14 @@ def separate(tx: Transaction, pair: int) -> None:
 def previous_holders(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[bytes, int]]:
     """Return each number with every policy that had it before it was renumbered or deleted."""
     wanted = sorted(set(numbers))
-    renumbered = ask_of(
+    renumbered = query_in(
         tx, "SELECT patient_index, pair FROM former_patient WHERE patient_index IN (?…)", (), wanted
     )
     query = (
         f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY} "  # noqa: S608  # interpolates only constants
         "AND state || '' = 'closed'"
     )
-    return sorted({(row[0], row[1]) for row in (*renumbered, *ask_of(tx, query, (), wanted))})
+    return sorted({(row[0], row[1]) for row in (*renumbered, *query_in(tx, query, (), wanted))})
 
 
 def reassign_number(tx: Transaction, number: bytes, previous: int, current: int) -> None:
@@ -152,7 +152,7 @@ def reassignments(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[bytes
         "SELECT pair.patient_index, person_policy.other, pair.id FROM pair JOIN person_policy "
         "ON person_policy.pair = pair.id AND person_policy.state = 'reused' WHERE pair.patient_index IN (?…)"
     )
-    return [(row[0], row[1], row[2]) for row in ask_of(tx, query, (), sorted(set(numbers)))]
+    return [(row[0], row[1], row[2]) for row in query_in(tx, query, (), sorted(set(numbers)))]
 
 
 def has_successor(tx: Transaction, pair: int) -> bool:
@@ -212,7 +212,7 @@ def find_similar(
     for pair, person in people.items():
         pairs_by_index.setdefault(cipher.blind("person", person), set()).add(pair)
     query = "SELECT snils_index, pair FROM known_snils WHERE snils_index IN (?…)"
-    for index, pair in ask_of(tx, query, (), sorted(pairs_by_index)):
+    for index, pair in query_in(tx, query, (), sorted(pairs_by_index)):
         pairs_by_index[index].add(pair)
     matches: dict[int, set[int]] = {}
     for group in pairs_by_index.values():

@@ -8,7 +8,7 @@ from typing import NamedTuple
 import orjson
 
 from medmost.domain.record import ListedVersions
-from medmost.store.transaction import Asked, Shared, Transaction, alone, ask_of
+from medmost.store.transaction import Deferred, SharedTransaction, Transaction, lock_exclusive, query_in
 
 RefLocation = tuple[int | None, int | None]
 """The ID of a record's pair, and the version of its tombstone if the record is unknown."""
@@ -16,10 +16,10 @@ RefLocation = tuple[int | None, int | None]
 
 def query_locations(
     tx: Transaction, kind: str, side: str, refs: Sequence[str]
-) -> Asked[dict[str, RefLocation]]:
+) -> Deferred[dict[str, RefLocation]]:
     """Query the pair ID and tombstone version of each ref."""
     query = "SELECT ref, pair, gone_version FROM alias WHERE kind = ? AND side = ? AND ref IN (?…)"
-    rows = ask_of(tx, query, (kind, side), refs)
+    rows = query_in(tx, query, (kind, side), refs)
     return lambda: {ref: (pair, gone_version) for ref, pair, gone_version in rows}
 
 
@@ -37,7 +37,7 @@ def pair_ids(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict
         "SELECT alias.ref, pair.id FROM alias JOIN pair ON pair.id = alias.pair "  # noqa: S608  # one of two column prefixes
         f"WHERE alias.kind = ? AND alias.side = ? AND NOT ({is_closed}) AND alias.ref IN (?…)"
     )
-    return dict(ask_of(tx, query, (kind, side), refs))
+    return dict(query_in(tx, query, (kind, side), refs))
 
 
 def pair_id_for(tx: Transaction, kind: str, side: str, ref: str) -> int | None:
@@ -72,7 +72,7 @@ def ref_states(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> di
     )
     return {
         ref: RefState((pair, gone_version), level, followed=bool(followed))
-        for ref, pair, gone_version, level, followed in ask_of(tx, query, (kind, side), refs)
+        for ref, pair, gone_version, level, followed in query_in(tx, query, (kind, side), refs)
     }
 
 
@@ -87,7 +87,7 @@ def unchanged_refs(
     at = side[0]
     times = versions.modified_ms if isinstance(versions, ListedVersions) else {}
     # A shared database has no covering index for this, because building it would block running writers.
-    if isinstance(tx, Shared):
+    if isinstance(tx, SharedTransaction):
         states = "'level', 'no_consent'" if unlinked else "'level'"
         query = (
             f"SELECT alias.ref, pair.{at}_version, pair.{at}_modified "  # noqa: S608  # one of two column prefixes
@@ -95,7 +95,7 @@ def unchanged_refs(
             f"WHERE pair.state IN ({states}) AND pair.{at}_ref = alias.ref AND pair.{at}_presence = 'here' "
             "AND alias.kind = ? AND alias.side = ? AND alias.ref IN (?…)"
         )
-        rows = ask_of(tx, query, (kind, side), list(versions))
+        rows = query_in(tx, query, (kind, side), list(versions))
         return {
             ref for ref, version, time in rows if version == versions[ref] and times.get(ref) in (None, time)
         }
@@ -126,7 +126,7 @@ def backfill_modified(tx: Transaction, pair: int, side: str, modified_ms: int | 
 def save(tx: Transaction, rows: Sequence[tuple[str, str, str, int | None, int | None]]) -> None:
     """Insert or update (kind, side, ref, pair, gone_version) rows."""
     if rows:
-        alone(tx)
+        lock_exclusive(tx)
     tx.executemany(
         "INSERT INTO alias (kind, side, ref, pair, gone_version) VALUES (?,?,?,?,?) ON CONFLICT "
         "(kind, side, ref) "
@@ -137,13 +137,13 @@ def save(tx: Transaction, rows: Sequence[tuple[str, str, str, int | None, int | 
 
 def delete_side(tx: Transaction, kind: str, side: str) -> None:
     """Delete all refs of one kind and side, so that new records can reuse the IDs."""
-    alone(tx)
+    lock_exclusive(tx)
     tx.execute("DELETE FROM alias WHERE kind = ? AND side = ?", (kind, side))
 
 
 def add_previous_keys(tx: Transaction, rows: Sequence[tuple[str, bytes, int]]) -> None:
     if rows:
-        alone(tx)
+        lock_exclusive(tx)
     tx.executemany(
         "INSERT INTO former_key (kind, key_index, pair) VALUES (?,?,?) "
         "ON CONFLICT (kind, key_index) DO UPDATE SET pair = excluded.pair",
@@ -151,9 +151,9 @@ def add_previous_keys(tx: Transaction, rows: Sequence[tuple[str, bytes, int]]) -
     )
 
 
-def query_previous_keys(tx: Transaction, kind: str, keys: Sequence[bytes]) -> Asked[dict[bytes, int]]:
+def query_previous_keys(tx: Transaction, kind: str, keys: Sequence[bytes]) -> Deferred[dict[bytes, int]]:
     """Query the pairs that previously had these natural keys or are waiting for them."""
-    rows = ask_of(
+    rows = query_in(
         tx, "SELECT key_index, pair FROM former_key WHERE kind = ? AND key_index IN (?…)", (kind,), keys
     )
     return lambda: dict(rows)

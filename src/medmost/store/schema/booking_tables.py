@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from sqlalchemy import BigInteger, Column, Float, Index, LargeBinary, String, Table
 
-from medmost.store.schema.columns import WHOLE, metadata, where
+from medmost.store.schema.columns import INT64, metadata, where
 
 offer = Table(
     "offer",
     metadata,
-    Column("pair", WHOLE, primary_key=True, autoincrement=False),
+    Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("kind", String, nullable=False),  # organization, schedule or slot
     Column("name", String, nullable=False),  # OID or schedule ID; empty for a slot
     Column("under", String, nullable=False),  # the organization of a schedule, or the schedule of a slot
@@ -23,19 +23,19 @@ dialogue = Table(
     "dialogue",
     metadata,
     Column("session", LargeBinary, primary_key=True),  # digest of the session ID
-    Column("policy", WHOLE, nullable=False),  # pair ID of the policy
+    Column("policy", INT64, nullable=False),  # pair ID of the policy
     Column("until", Float, nullable=False),
 )
 
 booking = Table(
     "booking",
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
-    Column("pair", WHOLE, nullable=False),  # pair ID of the visit
+    Column("id", INT64, primary_key=True, autoincrement=True),
+    Column("pair", INT64, nullable=False),  # pair ID of the visit
     Column("act", String, nullable=False),  # book or cancel
     Column("at", Float, nullable=False),
     Column("until", Float, nullable=False),  # if there is no response by then, the process has died
-    Column("callers", WHOLE, nullable=False, default=1),  # callers that await or have received the result
+    Column("callers", INT64, nullable=False, default=1),  # callers that await or have received the result
     Column("outcome", String),  # NULL while the request is in progress
     Column("seconds", Float),
     Index("booking_open", "pair", **where("outcome is null")),

@@ -8,7 +8,7 @@ from sqlalchemy import BigInteger, Integer, MetaData, text
 
 metadata = MetaData()
 
-WHOLE = BigInteger().with_variant(Integer(), "sqlite")
+INT64 = BigInteger().with_variant(Integer(), "sqlite")
 """A 64-bit integer: BIGINT on PostgreSQL, because IDs exceed 32 bits.
 
 SQLite has a single integer type, which must be declared as INTEGER in a primary key.

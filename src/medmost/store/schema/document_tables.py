@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sqlalchemy import Column, Float, Index, LargeBinary, String, Table
 
-from medmost.store.schema.columns import WHOLE, metadata
+from medmost.store.schema.columns import INT64, metadata
 
 dictionary = Table(
     "dictionary",
@@ -12,8 +12,8 @@ dictionary = Table(
     Column("oid", String, primary_key=True),
     Column("version", String, nullable=False),
     Column("name", String, nullable=False),
-    Column("sample", WHOLE, nullable=False),  # 1: sample data for the simulator, not from the registry
-    Column("size", WHOLE, nullable=False),  # number of rows
+    Column("sample", INT64, nullable=False),  # 1: sample data for the simulator, not from the registry
+    Column("size", INT64, nullable=False),  # number of rows
     Column("loaded_at", Float, nullable=False),
     Column("loaded_by", String, nullable=False),
     Column("body", LargeBinary, nullable=False),  # columns and rows as compressed MessagePack
@@ -22,13 +22,13 @@ dictionary = Table(
 document = Table(
     "document",
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
+    Column("id", INT64, primary_key=True, autoincrement=True),
     Column("uid", String, nullable=False),  # localUid: a keyed hash of the file
-    Column("pair", WHOLE, nullable=False),
+    Column("pair", INT64, nullable=False),
     Column("kind", String, nullable=False),
     Column("edition", String, nullable=False),
-    Column("version", WHOLE, nullable=False),  # numbers the documents of one record
-    Column("made_from", WHOLE, nullable=False),  # version of the record in EMIAS
+    Column("version", INT64, nullable=False),  # numbers the documents of one record
+    Column("made_from", INT64, nullable=False),  # version of the record in EMIAS
     Column("state", String, nullable=False),  # domain.states.DocumentState
     Column("made_at", Float, nullable=False),
     Column("changed_at", Float, nullable=False),  # time of the last state change

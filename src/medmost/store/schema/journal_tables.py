@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from sqlalchemy import BigInteger, Column, Float, Index, LargeBinary, PrimaryKeyConstraint, String, Table
 
-from medmost.store.schema.columns import WHOLE, metadata
+from medmost.store.schema.columns import INT64, metadata
 
 books = Table(
     "books",
@@ -15,7 +15,7 @@ books = Table(
     Column("system", String, nullable=False),
     Column("kind", String, nullable=False),
     Column("account", String, nullable=False),
-    Column("shard", WHOLE, nullable=False, default=0),
+    Column("shard", INT64, nullable=False, default=0),
     Column("count", BigInteger, nullable=False),
     PrimaryKeyConstraint("system", "kind", "account", "shard"),
 )
@@ -24,7 +24,7 @@ journal = Table(
     "journal",
     metadata,
     Column("writer", String, nullable=False),
-    Column("seq", WHOLE, nullable=False),
+    Column("seq", INT64, nullable=False),
     Column("at", Float, nullable=False),
     # Canonical JSON (RFC 8785) with pair IDs, actions and actors, but no field values.
     Column("entry", String, nullable=False),
@@ -36,9 +36,9 @@ journal = Table(
 journal_pair = Table(
     "journal_pair",
     metadata,
-    Column("pair", WHOLE, nullable=False),
+    Column("pair", INT64, nullable=False),
     Column("writer", String, nullable=False),
-    Column("seq", WHOLE, nullable=False),
+    Column("seq", INT64, nullable=False),
     PrimaryKeyConstraint("pair", "writer", "seq"),
 )
 
@@ -64,7 +64,7 @@ key_ring = Table(
     "key_ring",
     metadata,
     Column("outside", String, primary_key=True),  # name of the master key that decrypts the body
-    Column("place", WHOLE, nullable=False),  # position; the last master key remains after a rotation
+    Column("place", INT64, nullable=False),  # position; the last master key remains after a rotation
     Column("kid", LargeBinary, nullable=False),  # ID of the data keys
     Column("body", LargeBinary, nullable=False),  # encrypted crypto.data_keys.DataKeys
     Column("made_at", Float, nullable=False),

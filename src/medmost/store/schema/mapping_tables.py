@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sqlalchemy import Column, Float, Index, LargeBinary, PrimaryKeyConstraint, String, Table
 
-from medmost.store.schema.columns import WHOLE, metadata
+from medmost.store.schema.columns import INT64, metadata
 
 mapping_version = Table(
     "mapping_version",
@@ -30,7 +30,7 @@ shape = Table(
 drift = Table(
     "drift",
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
+    Column("id", INT64, primary_key=True, autoincrement=True),
     Column("system", String, nullable=False),
     Column("kind", String, nullable=False),
     Column("field", String, nullable=False),  # empty if no rule refers to the path
@@ -52,7 +52,7 @@ unknown_code = Table(
     Column("kind", String, nullable=False),
     Column("field", String, nullable=False),
     Column("code", String, nullable=False),  # value of a coded field, so not personal data
-    Column("count", WHOLE, nullable=False),
+    Column("count", INT64, nullable=False),
     Column("first_at", Float, nullable=False),
     Column("last_at", Float, nullable=False),
     PrimaryKeyConstraint("system", "kind", "field", "code"),
@@ -63,17 +63,17 @@ trial = Table(
     "trial",  # start time and promotion criteria of a kind in double entry or shadow mode
     metadata,
     Column("kind", String, primary_key=True),
-    Column("round", WHOLE, nullable=False),  # incremented whenever counting restarts
+    Column("round", INT64, nullable=False),  # incremented whenever counting restarts
     Column("began_at", Float, nullable=False),
     Column("began_by", String, nullable=False),
     Column("mapping", String, nullable=False),  # mapping.version.kind_hash
     Column("profile", String, nullable=False),  # JSON of the thresholds at the start of the round
     Column("digest", String, nullable=False),  # digest of the profile, as recorded in the journal
     Column("stage_at", Float, nullable=False),  # start of the current stage
-    Column("reached", WHOLE, nullable=False, default=0),  # largest rollout percentage enabled so far
-    Column("never", WHOLE, nullable=False, default=0),  # never-events since began_at
-    Column("outages_g", WHOLE, nullable=False, default=0),
-    Column("outages_e", WHOLE, nullable=False, default=0),
+    Column("reached", INT64, nullable=False, default=0),  # largest rollout percentage enabled so far
+    Column("never", INT64, nullable=False, default=0),  # never-events since began_at
+    Column("outages_g", INT64, nullable=False, default=0),
+    Column("outages_e", INT64, nullable=False, default=0),
     Column("sampled_at", Float),  # shadow mode: time of the last sample
 )
 
@@ -89,10 +89,10 @@ proposal = Table(
 comparison = Table(
     "comparison",  # a record entered in one system, compared with its counterpart in the other
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
+    Column("id", INT64, primary_key=True, autoincrement=True),
     Column("kind", String, nullable=False),
-    Column("round", WHOLE, nullable=False),
-    Column("pair", WHOLE, nullable=False),
+    Column("round", INT64, nullable=False),
+    Column("pair", INT64, nullable=False),
     Column("source", String, nullable=False),  # the system in which it was entered first
     Column("operation", String, nullable=False),  # create, update or delete
     Column("verdict", String, nullable=False),  # see store.controls.comparisons.Comparison
@@ -103,7 +103,7 @@ comparison = Table(
     Column("opened_at", Float, nullable=False),
     Column("lag", Float),  # seconds between the entry and its ingestion
     Column("due_at", Float, nullable=False),  # deadline for the second entry
-    Column("answered", WHOLE, nullable=False, default=0),
+    Column("answered", INT64, nullable=False, default=0),
     Column("closed_at", Float),
     Column("judged_at", Float),
     Column("judged_by", String, nullable=False, default=""),
@@ -119,16 +119,16 @@ entry_count = Table(
     "entry_count",  # comparison counters, per organization for records and overall for fields
     metadata,
     Column("kind", String, nullable=False),
-    Column("round", WHOLE, nullable=False),
+    Column("round", INT64, nullable=False),
     Column("day", String, nullable=False),  # date in Moscow time, such as 2026-11-23
     Column("operation", String, nullable=False),  # "create g->e"
     Column("organization", String, nullable=False),
     Column("field", String, nullable=False),  # empty in the counters for entire records
-    Column("compared", WHOLE, nullable=False, default=0),
-    Column("undecided", WHOLE, nullable=False, default=0),
-    Column("medmost", WHOLE, nullable=False, default=0),
-    Column("gosuslugi", WHOLE, nullable=False, default=0),
-    Column("emias", WHOLE, nullable=False, default=0),
-    Column("both_fine", WHOLE, nullable=False, default=0),
+    Column("compared", INT64, nullable=False, default=0),
+    Column("undecided", INT64, nullable=False, default=0),
+    Column("medmost", INT64, nullable=False, default=0),
+    Column("gosuslugi", INT64, nullable=False, default=0),
+    Column("emias", INT64, nullable=False, default=0),
+    Column("both_fine", INT64, nullable=False, default=0),
     PrimaryKeyConstraint("kind", "round", "day", "operation", "organization", "field"),
 )

@@ -26,7 +26,7 @@ from medmost.store.schema import (
     user_tables,
     worklist_tables,
 )
-from medmost.store.schema.columns import WHOLE, metadata, where
+from medmost.store.schema.columns import INT64, metadata, where
 
 __all__ = [
     "booking_tables",
@@ -55,16 +55,16 @@ pair = Table(
     "pair",
     metadata,
     # IDs are sequential so that consecutive writes share database pages.
-    Column("id", WHOLE, primary_key=True, autoincrement=False),
+    Column("id", INT64, primary_key=True, autoincrement=False),
     Column("kind", String, nullable=False),
     Column("key_index", LargeBinary),  # blind index of the natural key
-    Column("key_live", WHOLE, nullable=False, default=0),  # 0: held, closed, or the key was released
+    Column("key_live", INT64, nullable=False, default=0),  # 0: held, closed, or the key was released
     Column("patient_index", LargeBinary),  # blind index of the patient's policy number
-    Column("bucket", WHOLE, nullable=False, default=0),  # stable rollout bucket, one of 10,000
+    Column("bucket", INT64, nullable=False, default=0),  # stable rollout bucket, one of 10,000
     Column("state", String, nullable=False),
     Column("behind", String, nullable=False, default=""),  # out-of-date sides: G, E, GE or empty
     Column("expires_at", Float),  # slots only: when the pair may be purged
-    Column("row_version", WHOLE, nullable=False, default=0),
+    Column("row_version", INT64, nullable=False, default=0),
     *_side_columns("g"),
     *_side_columns("e"),
     Column("decisions", LargeBinary),  # encrypted holds, rejections, decisions and unconfirmed values
@@ -97,7 +97,7 @@ alias = Table(
     Column("kind", String, nullable=False),
     Column("side", String, nullable=False),
     Column("ref", String, nullable=False),
-    Column("pair", WHOLE),  # NULL for the tombstone of an unknown record
+    Column("pair", INT64),  # NULL for the tombstone of an unknown record
     Column("gone_version", BigInteger),
     PrimaryKeyConstraint("kind", "side", "ref"),
     Index("alias_pair", "pair"),
@@ -108,7 +108,7 @@ former_key = Table(
     metadata,
     Column("kind", String, nullable=False),
     Column("key_index", LargeBinary, nullable=False),
-    Column("pair", WHOLE, nullable=False),
+    Column("pair", INT64, nullable=False),
     PrimaryKeyConstraint("kind", "key_index"),
 )
 
@@ -116,7 +116,7 @@ former_patient = Table(
     "former_patient",
     metadata,
     Column("patient_index", LargeBinary, nullable=False),  # blind index of a previous policy number
-    Column("pair", WHOLE, nullable=False),  # pair ID of the policy
+    Column("pair", INT64, nullable=False),  # pair ID of the policy
     PrimaryKeyConstraint("patient_index", "pair"),
     Index("former_patient_pair", "pair"),
 )
@@ -126,15 +126,15 @@ known_snils = Table(
     metadata,
     # Blind index of a current or previous SNILS on the policy, or of the SNILS of a linked holder.
     Column("snils_index", LargeBinary, nullable=False),
-    Column("pair", WHOLE, nullable=False),
+    Column("pair", INT64, nullable=False),
     PrimaryKeyConstraint("snils_index", "pair"),
 )
 
 person_policy = Table(
     "person_policy",
     metadata,
-    Column("pair", WHOLE, nullable=False),  # pair ID of a policy
-    Column("other", WHOLE, nullable=False),  # another policy, which was linked when the two were compared
+    Column("pair", INT64, nullable=False),  # pair ID of a policy
+    Column("other", INT64, nullable=False),  # another policy, which was linked when the two were compared
     Column("state", String, nullable=False),  # store.records.patients.Relation
     PrimaryKeyConstraint("pair", "other"),
     Index("person_policy_other", "other"),
@@ -144,15 +144,15 @@ person_policy = Table(
 delivery = Table(
     "delivery",
     metadata,
-    Column("pair", WHOLE, nullable=False),
+    Column("pair", INT64, nullable=False),
     Column("side", String, nullable=False),
     Column("kind", String, nullable=False),
-    Column("rank", WHOLE, nullable=False),  # parents before children
+    Column("rank", INT64, nullable=False),  # parents before children
     Column("state", String, nullable=False),  # due, in_flight, waiting, awaiting_answer, dead
-    Column("token", WHOLE, nullable=False, default=0),
+    Column("token", INT64, nullable=False, default=0),
     Column("lease_until", Float),
     Column("not_before", Float, nullable=False, default=0),
-    Column("attempts", WHOLE, nullable=False, default=0),
+    Column("attempts", INT64, nullable=False, default=0),
     Column("first_at", Float, nullable=False),
     Column("reason", String, nullable=False, default=""),
     Column("correlation", String, nullable=False, default=""),
@@ -177,18 +177,18 @@ cursor = Table(
     Column("finished_at", Float),
     # Counters for the safety stops. They cover the current polling cycle and include changes received by any
     # route.
-    Column("deletes", WHOLE, nullable=False, default=0),
-    Column("changes", WHOLE, nullable=False, default=0),  # changes to previously synchronized pairs
-    Column("older", WHOLE, nullable=False, default=0),  # versions older than the stored version
-    Column("again", WHOLE, nullable=False, server_default="0"),  # 1: the next cycle starts from scratch
+    Column("deletes", INT64, nullable=False, default=0),
+    Column("changes", INT64, nullable=False, default=0),  # changes to previously synchronized pairs
+    Column("older", INT64, nullable=False, default=0),  # versions older than the stored version
+    Column("again", INT64, nullable=False, server_default="0"),  # 1: the next cycle starts from scratch
     PrimaryKeyConstraint("system", "kind"),
 )
 
 conflict = Table(
     "conflict",
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
-    Column("pair", WHOLE, nullable=False),
+    Column("id", INT64, primary_key=True, autoincrement=True),
+    Column("pair", INT64, nullable=False),
     Column("kind", String, nullable=False),
     Column("field", String, nullable=False),
     # open, decided (by an ownership rule), resolved (by a user) or void
@@ -212,7 +212,7 @@ lease = Table(
     Column("name", String, primary_key=True),
     Column("holder", String, nullable=False),
     Column("until", Float, nullable=False),
-    Column("token", WHOLE, nullable=False),
+    Column("token", INT64, nullable=False),
 )
 
 credential = Table(
@@ -235,13 +235,13 @@ stage = Table(
     metadata,
     Column("kind", String, primary_key=True),
     Column("stage", String, nullable=False),
-    Column("paused", WHOLE, nullable=False, default=0),
+    Column("paused", INT64, nullable=False, default=0),
 )
 
 brake = Table(
     "brake",
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
+    Column("id", INT64, primary_key=True, autoincrement=True),
     Column("code", String, nullable=False),  # a key of i18n.brakes.REASONS
     Column("system", String, nullable=False, default=""),
     Column("kind", String, nullable=False, default=""),  # empty: all kinds
@@ -257,7 +257,7 @@ brake = Table(
 run = Table(
     "run",
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
+    Column("id", INT64, primary_key=True, autoincrement=True),
     Column("what", String, nullable=False),  # audit, plan or migration
     Column("state", String, nullable=False),  # features.runs.store.State
     Column("actor", String, nullable=False, default=""),
@@ -278,7 +278,7 @@ run = Table(
 pulse = Table(
     "pulse",
     metadata,
-    Column("at", WHOLE, nullable=False),  # start of the time bucket, in Unix time
+    Column("at", INT64, nullable=False),  # start of the time bucket, in Unix time
     Column("system", String, nullable=False),
     Column("within", Float, nullable=False),  # seconds from detection to confirmed write, rounded up
     Column("count", BigInteger, nullable=False),
@@ -288,7 +288,7 @@ pulse = Table(
 event = Table(
     "event",
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
+    Column("id", INT64, primary_key=True, autoincrement=True),
     Column("at", Float, nullable=False),
     Column("event", String, nullable=False),
     Column("system", String, nullable=False, default=""),
@@ -299,14 +299,14 @@ event = Table(
 trouble = Table(
     "trouble",
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
+    Column("id", INT64, primary_key=True, autoincrement=True),
     Column("event", String, nullable=False),
     Column("system", String, nullable=False),
     Column("kind", String, nullable=False),
     Column("code", String, nullable=False),
     Column("since", Float, nullable=False),
     Column("until", Float),
-    Column("count", WHOLE, nullable=False),
+    Column("count", INT64, nullable=False),
     Index("trouble_until", "until"),
 )
 

@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     import psycopg
 
 MIGRATIONS = Path(__file__).parents[1] / "migrations"
-TURN = 0x6D65646D6F01
+MIGRATION_LOCK = 0x6D65646D6F01
 """The advisory lock that allows one process at a time to migrate a PostgreSQL database."""
-PROGRAMS = 0x6D6567
+REVISION_LOCK_CLASS = 0x6D6567
 """The class of advisory locks with which running processes advertise their schema revision."""
-FIRST_FLOOR = "0016"
+INITIAL_MIN_REVISION = "0016"
 """The lowest possible minimum revision. Earlier releases reject any schema that is newer than their own.
 
 The current minimum revision is stored in the comment on the ``alembic_version`` table.
@@ -83,22 +83,24 @@ def upgrade_server(connection: psycopg.Connection) -> None:
             if not connection.closed:
                 connection.rollback()
                 connection.autocommit = True
-                connection.execute("SELECT pg_advisory_unlock(%s)", (TURN,))
+                connection.execute("SELECT pg_advisory_unlock(%s)", (MIGRATION_LOCK,))
 
 
 def _acquire_migration_lock(connection: psycopg.Connection) -> None:
     """Acquire the migration lock. Log a warning and wait if another process holds it."""
     import structlog  # slow to import
 
-    acquired = connection.execute("SELECT pg_try_advisory_lock(%s)", (TURN,)).fetchone()
+    acquired = connection.execute("SELECT pg_try_advisory_lock(%s)", (MIGRATION_LOCK,)).fetchone()
     if acquired is None or not acquired[0]:
         structlog.get_logger().warning("another process is migrating the database; waiting for it to finish")
-        connection.execute("SELECT pg_advisory_lock(%s)", (TURN,))
+        connection.execute("SELECT pg_advisory_lock(%s)", (MIGRATION_LOCK,))
 
 
-def announce(connection: psycopg.Connection) -> None:
+def advertise_revision(connection: psycopg.Connection) -> None:
     """Advertise that a process with this schema revision is running, until the connection closes."""
-    connection.execute("SELECT pg_advisory_lock_shared(%s, %s::integer)", (PROGRAMS, int(newest())))
+    connection.execute(
+        "SELECT pg_advisory_lock_shared(%s, %s::integer)", (REVISION_LOCK_CLASS, int(newest()))
+    )
 
 
 def _target_revision(connection: psycopg.Connection, current: str) -> str:
@@ -117,7 +119,9 @@ def _target_revision(connection: psycopg.Connection, current: str) -> str:
             )
             this_database = "(SELECT oid FROM pg_database WHERE datname = current_database()) LIMIT 1"
             if (
-                connection.execute(older_processes + this_database, (PROGRAMS, int(revision))).fetchone()
+                connection.execute(
+                    older_processes + this_database, (REVISION_LOCK_CLASS, int(revision))
+                ).fetchone()
                 is not None
             ):
                 return target
@@ -203,7 +207,7 @@ def _migrate(
             if server is not None:
                 min_revision = max(
                     [
-                        FIRST_FLOOR,
+                        INITIAL_MIN_REVISION,
                         *(number for number, contracts in _versions() if contracts and number <= target),
                     ]
                 )

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from sqlalchemy import BigInteger, Column, Float, Index, LargeBinary, String, Table
 
-from medmost.store.schema.columns import WHOLE, metadata, where
+from medmost.store.schema.columns import INT64, metadata, where
 
 link = Table(
     "link",
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
+    Column("id", INT64, primary_key=True, autoincrement=True),
     Column("policy_index", LargeBinary, nullable=False),
     Column("account_index", LargeBinary, nullable=False),
     # active, revoked, waiting (until EMIAS can be queried) or refused (after that query)
@@ -19,9 +19,9 @@ link = Table(
     Column("created_at", Float, nullable=False),
     Column("revoked_at", Float),
     # The policy that the consent was given for. 0: not read yet. NULL: the link awaits its first review.
-    Column("policy_pair", WHOLE),
+    Column("policy_pair", INT64),
     Column("suspension", String, nullable=False, server_default=""),  # domain.consent.Suspension
-    Column("age_limited", WHOLE, nullable=False, server_default="0"),  # 1: the consent is for a minor
+    Column("age_limited", INT64, nullable=False, server_default="0"),  # 1: the consent is for a minor
     Index("link_policy_pair", "policy_pair"),
     Index("link_suspension", "suspension", **where("suspension != ''")),
     Index("link_policy", "policy_index", unique=True, **where("state = 'active'")),
@@ -63,10 +63,10 @@ console_session = Table(
 bulk = Table(
     "bulk",
     metadata,
-    Column("id", WHOLE, primary_key=True, autoincrement=True),
+    Column("id", INT64, primary_key=True, autoincrement=True),
     Column("act", String, nullable=False),
     Column("state", String, nullable=False),  # proposed, done or withdrawn
-    Column("number", WHOLE, nullable=False),
+    Column("number", INT64, nullable=False),
     Column("proposed_by", String, nullable=False),
     Column("proposed_at", Float, nullable=False),
     Column("decided_by", String),
@@ -78,7 +78,7 @@ contact = Table(
     "contact",
     metadata,
     Column("name", String, primary_key=True),
-    Column("number", WHOLE, nullable=False),  # identifies the contact in the notification state
+    Column("number", INT64, nullable=False),  # identifies the contact in the notification state
     Column("created_at", Float, nullable=False),
     Column("created_by", String, nullable=False),
     Column("body", LargeBinary, nullable=False),  # encrypted: addresses, duty schedule and rules
@@ -87,10 +87,10 @@ contact = Table(
 policy_check = Table(
     "policy_check",
     metadata,
-    Column("link", WHOLE, primary_key=True, autoincrement=False),
+    Column("link", INT64, primary_key=True, autoincrement=False),
     Column("next_at", Float, nullable=False),  # when to query ФЕРЗЛ next, or to fetch its response
     Column("asked_at", Float),
-    Column("pair", WHOLE),  # pair ID of the queried policy
+    Column("pair", INT64),  # pair ID of the queried policy
     Column("version", BigInteger, nullable=False, server_default="-1"),  # policy version in EMIAS
     Column("shown", String),  # keyed digest of the EMIAS values at that time
     Column("request", String),  # local ID of the request that awaits a response

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from sqlalchemy import Column, Float, Index, String, Table
 
-from medmost.store.schema.columns import WHOLE, metadata
+from medmost.store.schema.columns import INT64, metadata
 
 assignment = Table(
     "assignment",  # the user that a record is assigned to
     metadata,
-    Column("pair", WHOLE, primary_key=True, autoincrement=False),
+    Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("person", String, nullable=False),  # account name
     Column("since", Float, nullable=False),
     Column("until", Float, nullable=False),
@@ -19,7 +19,7 @@ assignment = Table(
 record_clinic = Table(
     "record_clinic",  # the clinic of each record that appears in a worklist
     metadata,
-    Column("pair", WHOLE, primary_key=True, autoincrement=False),
+    Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("organization", String, nullable=False),  # OID
     Index("record_clinic_organization", "organization", "pair"),
 )

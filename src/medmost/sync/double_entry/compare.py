@@ -48,7 +48,7 @@ def record_entry(
     ):
         return
     names, pending = _entered_fields(work, row, observation, before), None
-    for comparison in comparisons.standing_of(work.tx, row.pair.id):
+    for comparison in comparisons.unresolved_for_pair(work.tx, row.pair.id):
         if comparison.verdict != WAITING:
             names = _uncovered_fields(names, comparison, comparison.differing)
             _recheck(work, row, comparison, observation)

@@ -93,7 +93,9 @@ def _match_mistyped_key(
     If there is a single best match, merge the two comparisons and return the result.
     """
     entered = row.pair.side(comparison.source).now
-    others = {other.pair: other for other in comparisons.unanswered(tx, comparison.kind, comparison.target)}
+    others = {
+        other.pair: other for other in comparisons.without_counterpart(tx, comparison.kind, comparison.target)
+    }
     rows = context.stored(tx, others)
     kind = context.kind(comparison.kind)
     names, candidates = double_entry.shared_fields(kind), []

@@ -99,5 +99,5 @@ def close(tx: Transaction, context: Context, comparison: Comparison, result: Com
         closed_at=comparison.closed_at or context.clock.now(),
     )
     comparisons.save(tx, comparison, previous)
-    comparisons.seal(tx, context.cipher, comparison, result.values if result.differing else None)
+    comparisons.store_values(tx, context.cipher, comparison, result.values if result.differing else None)
     return comparison

@@ -23,7 +23,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.systems.channels import BY_EXCHANGE, EXCHANGE
+from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS
 
 G = Side.GOSUSLUGI
 BATCH = 500
@@ -37,7 +37,7 @@ def verify_channels(tx: Transaction, context: Context, channels: Mapping[str, st
     """
     for kind in context.mappings:
         configured, stored = channels.get(kind, EXCHANGE), settings.setting(tx, f"channel.{kind}") or EXCHANGE
-        if configured == stored or {configured, stored} <= BY_EXCHANGE:
+        if configured == stored or {configured, stored} <= EXCHANGE_CHANNELS:
             continue
         if pairs.ids_at_side(tx, kind, G.value, 0, 1):
             raise _channel_changed_error(kind, stored, configured)

@@ -17,7 +17,7 @@ from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.record import BOTH, Side
 from medmost.domain.stages import Stage
 from medmost.queue.contract import Queue
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database
@@ -54,7 +54,7 @@ class Engine:
         context: Context,
         database: Database,
         systems: Mapping[Side, System],
-        bell: Doorbell,
+        bell: Wakeup,
         pace: PollInterval,
         *,
         in_flight: int = 64,

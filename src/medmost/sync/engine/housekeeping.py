@@ -31,12 +31,12 @@ async def run_housekeeping(context: Context, database: Database, leads: Leadersh
 
     await prepare_clinics(context, database)
     await in_batches(lambda tx: _purge_expired_pairs(tx, now))
-    await in_batches(lambda tx: retention.forget_journal(tx, context.cipher, journal_cutoff))
+    await in_batches(lambda tx: retention.purge_journal(tx, context.cipher, journal_cutoff))
 
     def purge_old(tx: Transaction) -> int:
-        retention.forget_checkpoints(tx, now, journal_cutoff)
+        retention.purge_checkpoints(tx, now, journal_cutoff)
         for policy in retention.SIMPLE:
-            retention.forget(tx, policy, now - getattr(periods, policy.setting, policy.days) * DAY)
+            retention.purge(tx, policy, now - getattr(periods, policy.setting, policy.days) * DAY)
         if database.shared:
             counts.compact(tx)
         return 0

@@ -101,14 +101,14 @@ class LiveSettings:
         self._changes, valid = overrides, {}
         for section, change in overrides.items():
             try:
-                valid[section] = limits.checked(self._file_config, section, change.values)
+                valid[section] = limits.validate_limits(self._file_config, section, change.values)
             except Fatal as error:  # the configuration files have become stricter since the override
                 log.warning(
                     "ignoring a limit override that the configuration no longer allows",
                     place=section,
                     code=error.code,
                 )
-        self.config = limits.changed(self._file_config, valid)
+        self.config = limits.apply_overrides(self._file_config, valid)
         context, config = self._engine.context, self.config
         for name, value in msgspec.structs.asdict(limits_of(config)).items():
             setattr(context.limits, name, value)

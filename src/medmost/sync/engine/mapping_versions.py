@@ -31,7 +31,8 @@ async def check_mapping_versions(context: Context, database: Database, *, reads:
     """Record the mapping version of every kind, and return the kinds that are held.
 
     If `reads` is true, the stored records of changed kinds are remapped before this function returns.
-    Otherwise, the caller must remap them (`remap.go_on`). No writes are sent for those kinds until then.
+    Otherwise, the caller must remap them (`remap.unblock_organization`). No writes are sent for those kinds
+    until then.
     """
     await database.write(lambda tx: _restore_drift_state(UnitOfWork(tx, context, "drift.start")))
     held = await database.write(lambda tx: _record_versions(tx, context))
@@ -43,8 +44,8 @@ async def check_mapping_versions(context: Context, database: Database, *, reads:
 
 def _record_versions(tx: Transaction, context: Context) -> list[str]:
     approved, waiting, now = (
-        mapping_versions.known(tx, "approved"),
-        mapping_versions.known(tx, "waiting"),
+        mapping_versions.in_state(tx, "approved"),
+        mapping_versions.in_state(tx, "waiting"),
         context.clock.now(),
     )
     initial_hashes: dict[str, str] = {}
@@ -53,15 +54,15 @@ def _record_versions(tx: Transaction, context: Context) -> list[str]:
         current = _current_version(context, kind, "approved", now)
         approved_version = approved.get(kind)
         if approved_version is None:
-            mapping_versions.keep(tx, current)
-            mapping_versions.set_read_by(tx, kind, current.hash, None)
+            mapping_versions.save(tx, current)
+            mapping_versions.set_remap_progress(tx, kind, current.hash, None)
             initial_hashes[kind] = current.hash[:12]
         elif approved_version.hash == current.hash:
             mapping_versions.retire(tx, kind, "waiting")
         elif remap.only_widens(approved_version.rule, current.rule):
             mapping_versions.retire(tx, kind, "waiting")
             mapping_versions.retire(tx, kind, "approved")
-            mapping_versions.keep(tx, current)
+            mapping_versions.save(tx, current)
             transition = f"{approved_version.hash[:12]} → {current.hash[:12]}"
             journal.append(
                 tx, context.writer, now, {"act": "mapping.widened", "kind": kind, "step": transition}, []
@@ -86,7 +87,7 @@ def _current_version(
 def _hold_for_approval(
     tx: Transaction, context: Context, approved_version: Version, current: Version, now: float
 ) -> None:
-    mapping_versions.keep(tx, Version(current.kind, current.hash, current.rule, "waiting", now, ""))
+    mapping_versions.save(tx, Version(current.kind, current.hash, current.rule, "waiting", now, ""))
     transition = f"{approved_version.hash[:12]} → {current.hash[:12]}"
     if brakes.hold(tx, CODE, kind=current.kind, detail=f"mapping {transition}", at=now):
         events.add_event(tx, now, "brake", "", current.kind, CODE)
@@ -97,7 +98,7 @@ def _hold_for_approval(
 
 def _release_reverted(tx: Transaction, context: Context) -> None:
     """Release the safety stop of each mapping that was reverted to its approved version."""
-    approved, now = mapping_versions.known(tx, "approved"), context.clock.now()
+    approved, now = mapping_versions.in_state(tx, "approved"), context.clock.now()
     for brake in brakes.standing(tx):
         approved_version = approved.get(brake.kind)
         if brake.code != CODE or brake.kind not in context.mappings or approved_version is None:
@@ -113,11 +114,11 @@ def approve(tx: Transaction, context: Context, kinds: list[str], actor: str) -> 
 
     Return the kinds that were awaiting approval.
     """
-    now, waiting = context.clock.now(), mapping_versions.known(tx, "waiting")
+    now, waiting = context.clock.now(), mapping_versions.in_state(tx, "waiting")
     approved_kinds = [kind for kind in kinds if kind in waiting]
     for kind in approved_kinds:
         mapping_versions.retire(tx, kind, "approved")
-        mapping_versions.keep(tx, _current_version(context, kind, "approved", now, actor))
+        mapping_versions.save(tx, _current_version(context, kind, "approved", now, actor))
     active_brakes = [
         brake for brake in brakes.standing(tx) if brake.code == CODE and brake.kind in approved_kinds
     ]

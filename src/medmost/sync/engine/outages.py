@@ -13,7 +13,7 @@ import structlog
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.record import BOTH, Side
 from medmost.domain.wait_reasons import WaitReason
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.controls import trials
 from medmost.store.database import Database
 from medmost.store.history import events
@@ -54,7 +54,7 @@ class OutageMonitor:
         context: Context,
         database: Database,
         systems: Mapping[Side, System],
-        wakeup: Doorbell,
+        wakeup: Wakeup,
         on_recovery: Callable[[Side], Awaitable[None]],
         subscribe: Subscribe | None = None,
     ) -> None:

@@ -14,7 +14,7 @@ from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import deliveries
 from medmost.store.recovery_files import Erasure, RecoveryFiles, Withdrawal, find_evidence
-from medmost.store.transaction import Transaction, alone, ask_of
+from medmost.store.transaction import Transaction, lock_exclusive, query_in
 from medmost.sync.guards.brakes import ROLLBACK, trigger_brake
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.context import Context
@@ -30,7 +30,7 @@ async def check_for_rollback(context: Context, database: Database, files: Recove
 
 
 def _check(tx: Transaction, context: Context, files: RecoveryFiles, server: str) -> None:
-    alone(tx)
+    lock_exclusive(tx)
     if evidence := find_evidence(tx, files, server):
         recover(tx, context, files, server=server)
         trigger_brake(tx, context, BrakeVerdict(ROLLBACK, evidence), None)
@@ -81,7 +81,7 @@ def _replay(tx: Transaction, context: Context, entries: Sequence[Withdrawal | Er
             _erase_again(tx, context, entry)
     withdrawn = {entry for entry in entries if isinstance(entry, Withdrawal)}
     query = "SELECT id, consent_hash, created_at FROM link WHERE state != 'revoked' AND id IN (?…)"
-    rows = ask_of(tx, query, (), sorted({entry.link for entry in withdrawn}))
+    rows = query_in(tx, query, (), sorted({entry.link for entry in withdrawn}))
     ids = sorted(row[0] for row in rows if Withdrawal(*row) in withdrawn)
     return [id_ for id_ in ids if close_link(tx, context, id_, "restore")]
 
@@ -93,7 +93,7 @@ def _erase_again(tx: Transaction, context: Context, entry: Erasure) -> None:
     query = (
         "SELECT patient_index FROM pair WHERE patient_index IS NOT NULL UNION SELECT policy_index FROM link"
     )
-    patients = {index for (index,) in tx.execute(query) if cipher.erased_mark(index) in marks}
+    patients = {index for (index,) in tx.execute(query) if cipher.erasure_marker(index) in marks}
     patients -= {
         row[0] for row in tx.execute("SELECT policy_index FROM link WHERE created_at > ?", (entry.at,))
     }
@@ -101,7 +101,7 @@ def _erase_again(tx: Transaction, context: Context, entry: Erasure) -> None:
     tx.executemany(
         "INSERT INTO erased_mark (mark) VALUES (?) ON CONFLICT DO NOTHING", [(mark,) for mark in entry.marks]
     )
-    key_ring.count_change(tx)
+    key_ring.increment_version(tx)
     journal.append(
         tx, context.writer, context.clock.now(),
         {"act": "person.erase", "actor": "restore", "erasure": entry.id}, [],

@@ -47,12 +47,12 @@ def schedule_remap(tx: Transaction, context: Context, kind: str) -> None:
     If the new version only accepts more input than the previous version, only invalid records are remapped.
     """
     rule = context.mappings[kind].rule
-    version, (stored_version, last_id) = kind_hash(rule), mapping_versions.read_by(tx, kind)
+    version, (stored_version, last_id) = kind_hash(rule), mapping_versions.remap_progress(tx, kind)
     if stored_version.removesuffix(INVALID_ONLY_SUFFIX) != version:
-        previous = mapping_versions.of_hash(tx, kind, stored_version.removesuffix(INVALID_ONLY_SUFFIX))
+        previous = mapping_versions.by_hash(tx, kind, stored_version.removesuffix(INVALID_ONLY_SUFFIX))
         fully_remapped = last_id is None or stored_version.endswith(INVALID_ONLY_SUFFIX)
         only_invalid = fully_remapped and previous is not None and only_widens(previous.rule, encoded(rule))
-        mapping_versions.set_read_by(tx, kind, version + INVALID_ONLY_SUFFIX * only_invalid, 0)
+        mapping_versions.set_remap_progress(tx, kind, version + INVALID_ONLY_SUFFIX * only_invalid, 0)
     elif last_id is None:
         context.rereading.pop(kind, None)
         return
@@ -92,7 +92,7 @@ async def remap_next_batch(context: Context, database: Database) -> bool:
     Processes that share a database take turns.
     """
     for kind, rereading in tuple(context.rereading.items()):
-        stored_version, last_id = await database.read(partial(mapping_versions.read_by, kind=kind))
+        stored_version, last_id = await database.read(partial(mapping_versions.remap_progress, kind=kind))
         if stored_version.removesuffix(INVALID_ONLY_SUFFIX) != rereading.version:
             continue  # another process has changed the mapping and is about to record it
         if last_id is not None:
@@ -104,7 +104,7 @@ async def remap_next_batch(context: Context, database: Database) -> bool:
 
 
 def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
-    stored_version, last_id = mapping_versions.read_by(tx, kind, locks=True)
+    stored_version, last_id = mapping_versions.remap_progress(tx, kind, locks=True)
     version = context.rereading[kind].version
     if last_id is None or stored_version.removesuffix(INVALID_ONLY_SUFFIX) != version:
         return  # another process has already done this work
@@ -118,16 +118,16 @@ def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
         replan(work, row)
     work.commit(**({"kind": kind, "reread": len(changed)} if changed else {}))
     if len(ids) < BATCH_SIZE:
-        mapping_versions.set_read_by(tx, kind, version, None)
+        mapping_versions.set_remap_progress(tx, kind, version, None)
     else:
-        mapping_versions.set_read_by(tx, kind, stored_version, ids[-1])
+        mapping_versions.set_remap_progress(tx, kind, stored_version, ids[-1])
 
 
 def _remap_rows(
     tx: Transaction, rows: Sequence[PairRow], context: Context, kind: str, version: str
 ) -> set[int]:
     """Remap the rows that do not use `version` yet, and return the IDs of the pairs that changed."""
-    stored_version, last_id = mapping_versions.read_by(tx, kind)
+    stored_version, last_id = mapping_versions.remap_progress(tx, kind)
     if stored_version.removesuffix(INVALID_ONLY_SUFFIX) == version:
         rows = [row for row in rows if last_id is not None and row.pair.id > last_id]
         if stored_version.endswith(INVALID_ONLY_SUFFIX):
@@ -135,7 +135,7 @@ def _remap_rows(
     rows = [row for row in rows if row.read_by != version and not row.pair.closed]
     if not rows:
         return set()
-    was_held = drift.ended_by_mapping(tx, kind, mapping_versions.former_seen_at(tx, kind, version))
+    was_held = drift.ended_by_mapping(tx, kind, mapping_versions.previous_stored_at(tx, kind, version))
     mapping = context.mappings[kind]
     return {
         row.pair.id

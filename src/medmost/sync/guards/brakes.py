@@ -79,7 +79,7 @@ def check_unknown_origin(work: UnitOfWork, pair_id: int) -> None:
     if rollback.was_skipped(work.tx, pair_id):
         rollback.renew_identifiers(work.tx, work.now)
         cursors.rewind_all(work.tx)
-        hold(work, BrakeVerdict(ROLLBACK, "origin:unknown"), None, brakes.EVERYTHING)
+        hold(work, BrakeVerdict(ROLLBACK, "origin:unknown"), None, brakes.ALL)
 
 
 def trigger_brake(

@@ -34,7 +34,7 @@ def record_finding(work: UnitOfWork, where: SideKind, found: Finding) -> None:
     side, kind = where
     breaking = found.risk == "breaking"
     held = found.field in work.context.watch.held.get(where, frozenset())
-    if breaking and held and drift.holds(work.tx, side.value, kind, found.field):
+    if breaking and held and drift.is_field_held(work.tx, side.value, kind, found.field):
         # The database is checked too, because the transaction that held the field may have been rolled
         # back. In that case, the finding must be recorded again.
         return
@@ -175,7 +175,7 @@ def release_fields(work: UnitOfWork, findings: Sequence[Drifted], by: str) -> No
         work.note("drift-ended", f"{finding.system} {finding.kind} {finding.field or finding.at} {by}")
     for finding in findings:  # use a second loop so that all holds are released first
         if finding.risk == "breaking":
-            since = work.now if finding.found_at == work.now else drift.gone_since(work.tx, finding)
+            since = work.now if finding.found_at == work.now else drift.missing_since(work.tx, finding)
             held_releases.start_release(work, Side(finding.system), finding.kind, finding.field, since)
 
 

@@ -17,7 +17,7 @@ from medmost.store import settings
 from medmost.store.history import journal
 from medmost.store.history.journal import Place
 from medmost.store.records import conflicts, wakeups
-from medmost.store.transaction import Transaction, ask_of
+from medmost.store.transaction import Transaction, query_in
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -92,7 +92,7 @@ def _process_batch(work: UnitOfWork, task: Task) -> Task | None:
         return None
     pair_ids, position = journal.pairs_after(work.tx, task.after, task.until, BATCH_SIZE)
     query = "SELECT id FROM pair WHERE kind = ? AND state != 'closed' AND id IN (?…)"
-    ids = [row[0] for row in ask_of(work.tx, query, (task.kind,), sorted(pair_ids))]
+    ids = [row[0] for row in query_in(work.tx, query, (task.kind,), sorted(pair_ids))]
     work.load(ids)
     work.preload_keys(task.kind, [key for id_ in ids if (key := work.rows[id_].key_index)])
     for id_ in ids:

@@ -58,6 +58,6 @@ def restore(work: UnitOfWork) -> None:
     watch = work.context.watch
     for kind in work.context.mappings:
         for side in BOTH:
-            for field, refs in drift.doubts(work.tx, side.value, kind).items():
+            for field, refs in drift.unconfirmed_missing(work.tx, side.value, kind).items():
                 key: tuple[Side, str, str] = (side, kind, field)
                 watch.doubts[key], watch.lacking[key] = set(refs), set(refs)

@@ -104,7 +104,7 @@ def _check_page(work: UnitOfWork, where: SideKind, page: list[MappedObservation]
 def _profile(work: UnitOfWork, where: SideKind) -> Profile:
     watch = work.context.watch
     if where not in watch.profiles:
-        body = drift.shape(work.tx, where[0].value, where[1])
+        body = drift.load_profile(work.tx, where[0].value, where[1])
         watch.profiles[where] = Profile(_decode(body) if body is not None else None)
         watch.saved_at[where] = work.now
     return watch.profiles[where]
@@ -126,7 +126,7 @@ def _save_profile(work: UnitOfWork, where: SideKind, profile: Profile) -> None:
     profile.settle()
     profile.shape.doubts = unconfirmed
     watch.saved_at[where] = work.now
-    drift.save_shape(work.tx, where[0].value, where[1], msgspec.json.encode(profile.shape))
+    drift.save_profile(work.tx, where[0].value, where[1], msgspec.json.encode(profile.shape))
 
 
 def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> None:
@@ -489,7 +489,7 @@ def _record_unknown_code(work: UnitOfWork, where: SideKind, mapped: MappedObserv
         code = wire_at(code[index], row_place.at) if row_place and isinstance(code, list) else None
         name = f"{row_match[1]}[].{row_match[3]}"
     if isinstance(code, str | int):
-        drift.meet_code(work.tx, side.value, kind, name, str(code), work.now)
+        drift.count_unknown_code(work.tx, side.value, kind, name, str(code), work.now)
         if place is not None:
             path = place.at if row_place is None else f"{place.at}[].{row_place.at}"
             record_finding(work, where, Finding(what="code", risk="risky", field=name, at=path))

@@ -15,7 +15,7 @@ def is_blocked_by_erasure(work: UnitOfWork, record: MappedObservation) -> bool:
     marked as erased.
     """
     cipher, patient = work.context.cipher, record.patient_index
-    if not cipher.knows_erased or patient is None or record.asked or work.linked(patient):
+    if not cipher.has_erasures or patient is None or record.asked or work.linked(patient):
         return False
     number_erased = cipher.was_erased(patient)
     kind = work.context.kind(record.observation.kind)
@@ -28,5 +28,5 @@ def is_blocked_by_erasure(work: UnitOfWork, record: MappedObservation) -> bool:
     if links.query_linked_patients(work.tx, patients.with_snils(work.tx, cipher, snils))():
         return False  # the patient has linked another of their policies since the erasure
     if not number_erased:
-        erasure.keep_out(work.tx, cipher, [patient])
+        erasure.add_erasure_markers(work.tx, cipher, [patient])
     return True

@@ -27,7 +27,7 @@ def is_new_record(work: UnitOfWork, record: MappedObservation) -> bool:
         and record.moved_from is None
         and record.moved_to is None
         and context.cipher.marked(observation.origin) is None
-        and not context.cipher.knows_erased
+        and not context.cipher.has_erasures
     )
 
 

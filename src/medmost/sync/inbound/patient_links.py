@@ -41,7 +41,7 @@ def close_link(tx: Transaction, context: Context, link_id: int, actor: str) -> b
         work.load(pairs.ids_of_patient(tx, patient_index, personal_kinds(context)))
     for row in list(work.rows.values()):
         replan(work, row)
-    comparisons.forget_values(tx, work.group(patient))
+    comparisons.delete_values(tx, work.group(patient))
     work.commit(link=link_id, actor=actor)
     compare_linked(tx, context, patient)
     return True

@@ -12,7 +12,7 @@ import msgspec
 from medmost.domain.errors import MedmostError, Transient, Unusable
 from medmost.domain.record import Observation, Side
 from medmost.domain.wait_reasons import WaitReason
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database, T, Work
 from medmost.store.leader import Leadership, SoleProcess
 from medmost.store.records import cursors, wakeups
@@ -71,7 +71,7 @@ class PollResult(msgspec.Struct):
 class Poller:
     """A reader that polls one system for changes, one kind at a time."""
 
-    def __init__(self, context: Context, database: Database, system: System, bell: Doorbell) -> None:
+    def __init__(self, context: Context, database: Database, system: System, bell: Wakeup) -> None:
         self.context, self.database, self.system, self.bell = context, database, system, bell
         self.side: Side = system.side
         self.resting = ReadBackoff(context)

@@ -21,7 +21,7 @@ from standardwebhooks import Webhook, WebhookVerificationError
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Observation
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
 from medmost.store.records import inbox
 from medmost.store.records import refs as record_refs
@@ -68,7 +68,7 @@ class Receiver:
     """The webhook receiver for one system. Concurrent webhooks are batched into one transaction."""
 
     def __init__(
-        self, context: Context, database: Database, system: System, bell: Doorbell, secret: str
+        self, context: Context, database: Database, system: System, bell: Wakeup, secret: str
     ) -> None:
         self.context, self.database, self.system, self.bell = context, database, system, bell
         self._verifiers = [(Webhook(secret), math.inf)]

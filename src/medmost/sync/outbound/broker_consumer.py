@@ -18,7 +18,7 @@ from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.rate_limits import OUTAGE
 from medmost.domain.record import Side
 from medmost.queue.contract import Batch, Consumer, Queue
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.records import broker_marks
 from medmost.store.records.deliveries import Delivery
 from medmost.store.transaction import Transaction
@@ -55,7 +55,7 @@ class BrokerFeed:
     `run` reads from the broker. The delivery loop calls `wanted` before each claim and `looked` after it.
     """
 
-    def __init__(self, context: Context, queue: Queue, side: Side, wakeup: Doorbell) -> None:
+    def __init__(self, context: Context, queue: Queue, side: Side, wakeup: Wakeup) -> None:
         self._context, self._queue, self._side, self._wakeup = context, queue, side, wakeup
         self.topic = f"deliver.{side}"
         self.lost = True

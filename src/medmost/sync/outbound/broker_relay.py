@@ -18,7 +18,7 @@ from medmost.domain.rate_limits import OUTAGE
 from medmost.domain.record import BOTH, Side
 from medmost.domain.stages import Stage
 from medmost.queue.contract import Queue
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.records import broker_marks, deliveries
@@ -36,7 +36,7 @@ IDLE_SECONDS = 0.5
 class Relay:
     """The outbox relay for both sides. Any number of processes can run a relay concurrently."""
 
-    def __init__(self, context: Context, database: Database, queue: Queue, wakeup: Doorbell) -> None:
+    def __init__(self, context: Context, database: Database, queue: Queue, wakeup: Wakeup) -> None:
         self._context, self._database, self._queue, self._wakeup = context, database, queue, wakeup
         self.trouble: dict[Side, MedmostError | None] = dict.fromkeys(BOTH)
         for side in BOTH:

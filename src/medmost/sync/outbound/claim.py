@@ -106,7 +106,7 @@ def claim(
     """
     now = context.clock.now()
     deliveries.wake(tx, now)
-    paused, stages = settings.ask_paused(tx), kind_stages.ask_stages(tx)
+    paused, stages = settings.defer_paused_systems(tx), kind_stages.defer_stages(tx)
     fetch_due = deliveries.query_first_ranks(tx, side.value, context.mappings)
     if side.value in paused() or not (due := fetch_due()):
         return EMPTY_CLAIM

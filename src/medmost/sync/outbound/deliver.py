@@ -14,7 +14,7 @@ import structlog
 
 from medmost.domain.bulkheads import SlotsSnapshot
 from medmost.domain.record import Observation, Side
-from medmost.queue.embedded import Doorbell
+from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
 from medmost.store.records import deliveries, pairs, refs
 from medmost.store.transaction import Transaction
@@ -26,7 +26,7 @@ from medmost.sync.outbound.send import MatchType, Outcome, Request, not_sent, se
 from medmost.sync.outbound.send_slots import SendSlots
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
-from medmost.systems.http.limits import ending_by
+from medmost.systems.http.limits import request_deadline
 
 log = structlog.get_logger()
 IDLE_SECONDS = 1.0  # polling interval that finds due deliveries if no wake-up signal arrives
@@ -44,7 +44,7 @@ class Deliverer:
         context: Context,
         database: Database,
         system: System,
-        bell: Doorbell,
+        bell: Wakeup,
         *,
         in_flight: int = 64,
         told: Callable[[list[Outcome]], None] = lambda _: None,
@@ -148,7 +148,7 @@ class Deliverer:
         The caller that claimed the delivery must process the result. All calls end by `until` (monotonic
         time), so a request that the user is no longer waiting for does not occupy a connection.
         """
-        with ending_by(until):
+        with request_deadline(until):
             return await send(
                 request,
                 self.system,

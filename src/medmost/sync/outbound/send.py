@@ -14,8 +14,8 @@ from medmost.domain.restores import compare_times
 from medmost.domain.states import SendResult
 from medmost.sync.outbound.schema_check import SchemaCheck, is_outdated
 from medmost.systems.contract import Accepted, System, Unready, Write
-from medmost.systems.error_mapping import crowded
-from medmost.systems.http.limits import calling_for
+from medmost.systems.error_mapping import local_limit_error
+from medmost.systems.http.limits import request_purpose
 
 FATAL_RETRY_SECONDS = 15.0
 
@@ -61,7 +61,7 @@ class Outcome(msgspec.Struct, kw_only=True):
 
 def not_sent(request: Request) -> Outcome:
     """Return the outcome for a request that was never sent, so that the retry starts from scratch."""
-    return Outcome(flight=request, what=SendResult.WAIT, error=crowded(request.side))
+    return Outcome(flight=request, what=SendResult.WAIT, error=local_limit_error(request.side))
 
 
 MatchType = Literal["ours", "twin", "stranger"]
@@ -94,7 +94,7 @@ async def send(
     if now() >= request.lease_until:
         return Outcome(flight=request, what=SendResult.LATE)  # a request must finish before its lease expires
     try:
-        with calling_for(purpose or ("retry" if request.repeat else "sync")):
+        with request_purpose(purpose or ("retry" if request.repeat else "sync")):
             if request.op == "create":
                 return await _create(request, system, classify, now)
             return await _update_or_delete(request, system, now, schema_check)

@@ -24,8 +24,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.context import Context
-from medmost.systems.gosuslugi.events import StatusEvents, order_of
-from medmost.systems.gosuslugi.smev3 import Smev3Answer
+from medmost.systems.gosuslugi.events import StatusEvents, order_from_message_id
+from medmost.systems.gosuslugi.smev3 import Smev3Response
 
 log = structlog.get_logger()
 G: Final = Side.GOSUSLUGI
@@ -78,7 +78,7 @@ class SmevReplyConsumer:
         return processed
 
 
-def apply_reply(tx: Transaction, context: Context, answer: Smev3Answer) -> bool:
+def apply_reply(tx: Transaction, context: Context, answer: Smev3Response) -> bool:
     """Apply a rejection to the delivery of the affected service request.
 
     Return whether anything changed. Processing the same rejection again has no effect.
@@ -87,7 +87,9 @@ def apply_reply(tx: Transaction, context: Context, answer: Smev3Answer) -> bool:
         tx, REJECTED_EVENTS, [answer.to], context.clock.now()
     )
     key = (
-        context.key_index(context.kind(KIND), {"order_id": order_of(answer.to)}) if is_new_rejection else None
+        context.key_index(context.kind(KIND), {"order_id": order_from_message_id(answer.to)})
+        if is_new_rejection
+        else None
     )
     if key is None:
         return False

@@ -99,7 +99,7 @@ async def prepare_offers(context: Context, database: Database) -> None:
 
 
 def _clear_offers(tx: Transaction) -> None:
-    availability.forget_all(tx)
+    availability.delete_all(tx)
     settings.set_setting(tx, INDEXED_SETTING, "")
 
 

@@ -147,7 +147,7 @@ def _handle_key_collision(work: UnitOfWork, row: PairRow, kind: Kind) -> bool:
                 if duplicate.pair.side(side).sent is None:
                     work.drop_delivery(duplicate.pair.id, side)
         if any(_has_local_origin(work, row, side) and _has_local_origin(work, other, side) for side in BOTH):
-            trials.count_never(work.tx, kind.name)  # medmost created the same record twice
+            trials.count_never_event(work.tx, kind.name)  # medmost created the same record twice
         return True
     return False
 

@@ -47,7 +47,7 @@ class UnitOfWork(WorkingSet):
         self.journal_fields: dict[str, object] = {}  # additional fields of the journal entry
         # Kinds in a double-entry trial (`sync.double_entry.compare`).
         self.trials: dict[str, tuple[Trial, Stage]] | None = None
-        self._journal = journal.ask_head(tx, context.writer)
+        self._journal = journal.defer_head(tx, context.writer)
         self._new_aliases: dict[tuple[str, str, str], tuple[int | None, int | None]] = {}
         self._previous_keys: list[tuple[str, bytes, int]] = []
         self._previous_policy_numbers: list[tuple[bytes, int]] = []
@@ -209,11 +209,11 @@ class UnitOfWork(WorkingSet):
                 conflict.patient = self.rows[conflict.pair].patient_index
             conflicts.record(tx, cipher, found, self.now)
         if self._counters:
-            counters.add_to_books(tx, [(*key, number) for key, number in self._counters.items()])
+            counters.add_counts(tx, [(*key, number) for key, number in self._counters.items()])
         for event in sorted(self._events):
             events.add_event(tx, self.now, *event)
             if event[0] == "quarantined" and self.act in ("claim", "answer"):  # caused by an outbound write
-                trials.count_never(tx, event[2])
+                trials.count_never_event(tx, event[2])
         entry |= self.journal_fields
         if self.dirty or entry:
             self._write_journal(changed, entry)

@@ -18,7 +18,7 @@ from medmost.store.records import refs as record_refs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.links import LinkStatus
 from medmost.store.records.pairs import PairRow
-from medmost.store.transaction import Asked, Transaction
+from medmost.store.transaction import Deferred, Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.policy_identity import POLICY, PolicySnapshot, snapshot
 
@@ -250,7 +250,7 @@ class PatientLinkCache:
         self._has_previous_numbers: bool | None = None
         self._previous_numbers_query = patients.query_any_renumbered(tx)
 
-    def query_linked(self, pairs: Iterable[int]) -> Asked[dict[bytes, LinkStatus]]:
+    def query_linked(self, pairs: Iterable[int]) -> Deferred[dict[bytes, LinkStatus]]:
         """Start a query for the linked patients of these pairs. Pass its result to `meet`."""
         return links.query_statuses(self._tx, self._cipher, pairs)
 

@@ -13,8 +13,8 @@ from medmost.systems.adapter.calls import HEADER
 from medmost.systems.adapter.definition.language import Login, SystemFile
 from medmost.systems.adapter.paths import place_reader
 from medmost.systems.adapter.templates import filled_all, filled_body
-from medmost.systems.error_mapping import page_error
-from medmost.systems.http.client import FORM, Answer, Call, Http, encoded
+from medmost.systems.error_mapping import invalid_response_error
+from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient, SystemResponse, encode_json
 from medmost.systems.http.tokens import Grant
 from medmost.systems.settings import EmiasSettings
 
@@ -42,7 +42,7 @@ def _basic(settings: EmiasSettings) -> str:
     return base64.b64encode((f"{name}:{password}" if name else f"{password}:").encode()).decode()
 
 
-def obtain_for(system: SystemFile, http: Http, settings: EmiasSettings) -> Obtain | None:
+def obtain_for(system: SystemFile, http: HttpClient, settings: EmiasSettings) -> Obtain | None:
     """Return a function that obtains a token, or None if a static header is sufficient.
 
     A fixed token needs no request, even if the request templates include it as {session}.
@@ -61,7 +61,7 @@ def is_placed(system: SystemFile) -> bool:
     return system.login.by == "fixed token" and places_session(system)
 
 
-def obtain_by_call(login: Login, http: Http, settings: EmiasSettings) -> Obtain | None:
+def obtain_by_call(login: Login, http: HttpClient, settings: EmiasSettings) -> Obtain | None:
     """Return a function that requests a token, or None if the login method needs no request.
 
     The function raises Fatal MM-SYS-CREDENTIALS if authentication fails.
@@ -75,14 +75,14 @@ def obtain_by_call(login: Login, http: Http, settings: EmiasSettings) -> Obtain 
         credentials = {"client_id": settings.client_id, "client_secret": settings.client_secret}
         body, content_type = (
             urlencode({"grant_type": "client_credentials", **credentials, **form}).encode(),
-            FORM,
+            FORM_CONTENT_TYPE,
         )
     elif login.by == "smart":
-        body, content_type = None, FORM  # each request needs a new assertion
+        body, content_type = None, FORM_CONTENT_TYPE  # each request needs a new assertion
     elif login.by == "session" and form:
-        body, content_type = urlencode(form).encode(), FORM
+        body, content_type = urlencode(form).encode(), FORM_CONTENT_TYPE
     elif login.by == "session":
-        body = None if login.body is None else encoded(filled_body(login.body, secrets))
+        body = None if login.body is None else encode_json(filled_body(login.body, secrets))
         content_type = "application/json"
     else:
         return None
@@ -143,13 +143,15 @@ def _cookie(name: str, headers: Mapping[str, str]) -> str | None:
     return None
 
 
-def _grant(login: Login, response: Answer, token: Any) -> Grant:
+def _grant(login: Login, response: SystemResponse, token: Any) -> Grant:
     """Return the token and its lifetime, using the default if the response does not specify one."""
     lifetime_path = login.seconds if login.by == "session" else "expires_in"
     seconds = None if lifetime_path is None else place_reader(lifetime_path)(response.object())
     value = str(token) if isinstance(token, str | int) else ""
     if not value:
-        raise page_error(response.side, "the token answer has no token", "в ответе нет токена доступа")
+        raise invalid_response_error(
+            response.side, "the token answer has no token", "в ответе нет токена доступа"
+        )
     value = f"{login.scheme} {value}" if login.scheme is not None else value
     known = isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0
     return Grant(value, float(seconds) if known else UNKNOWN_LIFE)  # type: ignore[arg-type]  # `known` implies a number

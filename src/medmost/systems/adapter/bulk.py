@@ -14,7 +14,7 @@ from medmost.domain.errors import MedmostError, Transient
 from medmost.systems.adapter.calls import Requests
 from medmost.systems.adapter.definition.language import Bulk
 from medmost.systems.adapter.templates import Values, filled_body
-from medmost.systems.http.client import Answer, Call, Http
+from medmost.systems.http.client import Call, HttpClient, SystemResponse
 from medmost.systems.http.limits import PURPOSE
 
 ALONE_SECONDS = 60.0
@@ -30,20 +30,20 @@ class _Batch:
     def __init__(self) -> None:
         self.writes: list[Any] = []
         self.until: list[float] = []
-        self.answers: asyncio.Task[tuple[Call, list[Answer]] | None] | None = None
+        self.answers: asyncio.Task[tuple[Call, list[SystemResponse]] | None] | None = None
 
 
 class BulkWrites:
     """The write batcher for one system."""
 
-    def __init__(self, http: Http, requests: Requests, words: Bulk) -> None:
+    def __init__(self, http: HttpClient, requests: Requests, words: Bulk) -> None:
         self._http, self._requests, self._config = http, requests, words
         self._batches: dict[str, _Batch] = {}
         self._paused_until: dict[str, float] = {}
 
     async def write(
         self, kind: str, ref: str | None, values: Values, record: Any, until: float, ok: tuple[int, ...]
-    ) -> Answer | None:
+    ) -> SystemResponse | None:
         """Return the response to this write, or raise the error that an individual request would raise.
 
         Return None if the write must be sent individually because no other write is ready or a batch failed
@@ -68,7 +68,7 @@ class BulkWrites:
         call, responses = result
         return self._http.judged(msgspec.structs.replace(call, ok=ok), responses[index])
 
-    async def _send(self, kind: str, batch: _Batch) -> tuple[Call, list[Answer]] | None:
+    async def _send(self, kind: str, batch: _Batch) -> tuple[Call, list[SystemResponse]] | None:
         """Send the batch, which contains every write that was ready when this task started."""
         if self._batches.get(kind) is batch:
             del self._batches[kind]

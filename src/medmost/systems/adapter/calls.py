@@ -20,8 +20,15 @@ from medmost.systems.adapter.definition.language import (
 )
 from medmost.systems.adapter.paths import place_reader, sign_reader
 from medmost.systems.adapter.templates import Values, filled_all, filled_body, names_in
-from medmost.systems.error_mapping import page_error
-from medmost.systems.http.client import FORM, SESSION, Answer, Call, Http, encoded
+from medmost.systems.error_mapping import invalid_response_error
+from medmost.systems.http.client import (
+    FORM_CONTENT_TYPE,
+    TOKEN_PLACEHOLDER,
+    Call,
+    HttpClient,
+    SystemResponse,
+    encode_json,
+)
 from medmost.systems.http.limits import Operation
 from medmost.systems.http.urls import query, segment
 
@@ -35,7 +42,7 @@ HEADER = "header "
 class Requests:
     """A builder of URLs, parameters and bodies. `until` is always a deadline on the monotonic clock."""
 
-    def __init__(self, http: Http, system: SystemFile, collections: Mapping[str, str]) -> None:
+    def __init__(self, http: HttpClient, system: SystemFile, collections: Mapping[str, str]) -> None:
         self.side: Side = http.side
         self._http = http
         self._system = system
@@ -68,7 +75,7 @@ class Requests:
         values: Values | None = None,
         body: Any = None,
         ok: tuple[int, ...] = (200,),
-    ) -> Answer:
+    ) -> SystemResponse:
         """Send a request for one record.
 
         `method` and `body` are defaults that the definition can override.
@@ -101,7 +108,7 @@ class Requests:
 
     async def in_bulk(
         self, words: Bulk, kind: str, writes: list[Any], until: float
-    ) -> tuple[Call, list[Answer]]:
+    ) -> tuple[Call, list[SystemResponse]]:
         """Send several writes in one request. Return the request and the response to each write."""
         route = self._route(words.at, kind)
         body = filled_body(words.body, self._known(kind, {"writes": writes}))
@@ -117,21 +124,23 @@ class Requests:
         )
         results = place_reader(words.answers)((await self._http.call(call)).object())
         if not isinstance(results, list) or len(results) != len(writes):
-            raise page_error(self.side, "not every write is answered", "ответ есть не на каждую запись")
+            raise invalid_response_error(
+                self.side, "not every write is answered", "ответ есть не на каждую запись"
+            )
         return call, [self._one_of_many(words, item) for item in results]
 
-    def _one_of_many(self, config: Bulk, item: Any) -> Answer:
+    def _one_of_many(self, config: Bulk, item: Any) -> SystemResponse:
         """Convert one item of a bulk response to the response of an individual write."""
         status = place_reader(config.status)(item)
         if not isinstance(status, int):
-            return Answer(self.side, 500, {}, b"")  # the outcome is unknown until a read-back
+            return SystemResponse(self.side, 500, {}, b"")  # the outcome is unknown until a read-back
         if status < HTTP_ERRORS:
             body = place_reader(config.record)(item)
         else:
             body = item if config.refusal is None else place_reader(config.refusal)(item)
-        return Answer(self.side, status, {}, b"" if body is None else encoded(body))
+        return SystemResponse(self.side, status, {}, b"" if body is None else encode_json(body))
 
-    def record_of(self, kind: str, answer: Answer) -> Any:
+    def record_of(self, kind: str, answer: SystemResponse) -> Any:
         """Return the record in a response, or None if it contains none."""
         record = self._system.answer.record
         return answer.object() if record is None else self._reader(kind, record)(answer.object())
@@ -148,7 +157,7 @@ class Requests:
         values: Values | None = None,
         ref: str | None = None,
         path: str | None = None,
-    ) -> Answer:
+    ) -> SystemResponse:
         """Request a list. GET sends the parameters in the URL, and other methods send them in the body.
 
         `path` is the complete path and query, if the system provided it.
@@ -164,7 +173,7 @@ class Requests:
                 body = self._encoded(filled_body(ask or {}, known))
         return await self._read(method, route, path, until, body, self._system.accepts)
 
-    async def find_by_key(self, kind: str, words: FindByKey, natural: Doc, until: float) -> Answer:
+    async def find_by_key(self, kind: str, words: FindByKey, natural: Doc, until: float) -> SystemResponse:
         """Search by natural key, in the format that the definition specifies for the kind."""
         route = self._route(words.at, kind)
         if kind in words.form:
@@ -176,12 +185,12 @@ class Requests:
             key = filled_body(words.body, self._known(kind, {"key": key}))
         return await self._read(words.method, route, route, until, self._encoded(key), self._system.accepts)
 
-    async def post_form(self, path: str, form: Mapping[str, Any], until: float) -> Answer:
-        return await self._read("POST", path, path, until, urlencode(form).encode(), FORM)
+    async def post_form(self, path: str, form: Mapping[str, Any], until: float) -> SystemResponse:
+        return await self._read("POST", path, path, until, urlencode(form).encode(), FORM_CONTENT_TYPE)
 
     async def _read(
         self, method: Method, route: str, path: str, until: float, body: bytes | None, content_type: str
-    ) -> Answer:
+    ) -> SystemResponse:
         call = Call(
             operation="read",
             method=method,
@@ -197,15 +206,15 @@ class Requests:
         except Refused as refusal:
             if refusal.said not in self._empty_codes:
                 raise
-            return Answer(self.side, NO_CONTENT, {}, b"")
+            return SystemResponse(self.side, NO_CONTENT, {}, b"")
 
-    def page_of(self, answer: Answer) -> Doc:
+    def page_of(self, answer: SystemResponse) -> Doc:
         """Return the response body with the configured headers added. A bare list is stored under `WHOLE`."""
         found_nothing = answer.status != 200  # the status is listed in `list.empty`
         data = [] if found_nothing else answer.object_or_list()
         return self.with_headers({WHOLE: data} if isinstance(data, list) else data, answer)
 
-    def with_headers(self, page: Doc, answer: Answer) -> Doc:
+    def with_headers(self, page: Doc, answer: SystemResponse) -> Doc:
         """Return the page with the headers that the definition refers to added as members."""
         for place in self._headers:
             page = {**page, place: answer.headers.get(place.removeprefix(HEADER))}
@@ -222,7 +231,9 @@ class Requests:
         if rows is None and self._system.list.record is not None:
             return []  # FHIR omits an empty list
         if not isinstance(rows, list):
-            raise page_error(self.side, "the page has no list of records", "на странице нет списка записей")
+            raise invalid_response_error(
+                self.side, "the page has no list of records", "на странице нет списка записей"
+            )
         if self._skipped is not None:
             rows = [row for row in rows if not self._skipped(row)]
         return rows if record is None else [place_reader(record)(row) for row in rows]
@@ -242,9 +253,11 @@ class Requests:
 
         Raises Transient if it points to another host.
         """
-        path = self._http.own_path(address) if isinstance(address, str) else None
+        path = self._http.relative_path(address) if isinstance(address, str) else None
         if path is None:
-            raise page_error(self.side, "an address leads to another host", "адрес ведёт на другой узел")
+            raise invalid_response_error(
+                self.side, "an address leads to another host", "адрес ведёт на другой узел"
+            )
         return path
 
     def ref_in(self, address: Any) -> str:
@@ -253,13 +266,13 @@ class Requests:
             return str(address)
         found = _ID.search(self.within(address))
         if found is None:
-            raise page_error(self.side, "an address names no record", "адрес не называет записи")
+            raise invalid_response_error(self.side, "an address names no record", "адрес не называет записи")
         return unquote(found[1])
 
     def _encoded(self, body: Any) -> bytes:
         """Encode a body as JSON or as a form, depending on what the system accepts."""
-        if self._system.accepts != FORM:
-            return encoded(body)
+        if self._system.accepts != FORM_CONTENT_TYPE:
+            return encode_json(body)
         return urlencode([*_form_fields("", body)]).encode()
 
     def _route(self, at: str, kind: str) -> str:
@@ -267,7 +280,7 @@ class Requests:
 
     def _known(self, kind: str, values: Values) -> Values:
         """Return `values` together with the placeholders that are available in every request."""
-        return {**values, "collection": self._names[kind], "session": SESSION}
+        return {**values, "collection": self._names[kind], "session": TOKEN_PLACEHOLDER}
 
     def _reader(self, kind: str, place: str) -> Any:
         return place_reader(place.replace("{collection}", self._names[kind]))

@@ -13,7 +13,7 @@ from medmost.domain.record import Doc, Side
 from medmost.domain.values import path_writer
 from medmost.systems.adapter.definition.language import DividedTime, Sign, SystemFile
 from medmost.systems.adapter.paths import keys_at, place_reader, sign_reader
-from medmost.systems.error_mapping import Complaint, refused
+from medmost.systems.error_mapping import RemoteError, rejection_error
 
 
 class MadeMembers:
@@ -43,7 +43,7 @@ class MadeMembers:
             sign = self._signs[name].get(value)
             if not isinstance(sign, Mapping):
                 reason = f"{name}: значение «{value}» система ставит только сама"
-                raise refused(self._side, Complaint("not_writable", reason, name))
+                raise rejection_error(self._side, RemoteError("not_writable", reason, name))
             _set(doc, sign)
 
 

@@ -18,7 +18,7 @@ from medmost.systems.adapter.definition.language import NamedRecord
 from medmost.systems.adapter.paths import keys_at, place_reader
 from medmost.systems.adapter.record import ADDED, RecordForm
 from medmost.systems.contract import Page
-from medmost.systems.error_mapping import Complaint, refused
+from medmost.systems.error_mapping import RemoteError, rejection_error
 
 REMEMBERED = 3600.0
 """The cache lifetime of a number, in seconds. A write always verifies the number."""
@@ -95,8 +95,8 @@ class NamedRecords:
             ref = await self._find(name, str(number), until)
             if ref is None:
                 reason = f"{config.of}: нет записи с таким номером"
-                raise refused(
-                    self._requests.side, Complaint("unknown_record", reason, name, "unknown_parent")
+                raise rejection_error(
+                    self._requests.side, RemoteError("unknown_record", reason, name, "unknown_parent")
                 )
             path_writer.put(copy, keys, self._form.id_value(ref))
         for name in self._composites.names:

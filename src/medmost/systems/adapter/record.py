@@ -11,7 +11,7 @@ from medmost.domain.values import path_writer
 from medmost.systems.adapter.definition.language import OwnWord, Record
 from medmost.systems.adapter.paths import ReaderAt, keys_at, place_reader, sign_reader
 from medmost.systems.adapter.times import BEGINNING, time_form
-from medmost.systems.error_mapping import page_error
+from medmost.systems.error_mapping import invalid_response_error
 
 _MICROSECOND = timedelta(microseconds=1)
 LONGEST_AUTHOR = 200
@@ -97,7 +97,7 @@ class RecordForm:
         if ref.__class__ is int:
             ref = str(ref)
         if ref.__class__ is not str or not ref or version is None:
-            raise page_error(
+            raise invalid_response_error(
                 self._side, "an item has no id or version", "у записи нет идентификатора или версии"
             )
         return self._stamp(row), ref, version, None
@@ -105,7 +105,9 @@ class RecordForm:
     def observation(self, kind: str, row: Any) -> Observation:
         """Convert a row to an observation. Raises Transient MM-SYS-PAGE as `head` does."""
         if row.__class__ is not dict:
-            raise page_error(self._side, "an item is not an object", "элемент списка не является записью")
+            raise invalid_response_error(
+                self._side, "an item is not an object", "элемент списка не является записью"
+            )
         changed, ref, version, _ = self.head(row)
         origin = self._origin(row)
         return Observation(

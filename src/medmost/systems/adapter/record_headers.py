@@ -21,8 +21,8 @@ from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paths import keys_at, sign_reader
 from medmost.systems.adapter.record import member_of, own_places
 from medmost.systems.contract import KnownRecords
-from medmost.systems.http.client import Answer
-from medmost.systems.http.context_vars import holding
+from medmost.systems.http.client import SystemResponse
+from medmost.systems.http.context_vars import set_temporarily
 
 KNOWN: ContextVar[KnownRecords | None] = ContextVar("known", default=None)
 """The current task's lookup for already stored records. If it is None, every record is fully decoded."""
@@ -30,7 +30,7 @@ KNOWN: ContextVar[KnownRecords | None] = ContextVar("known", default=None)
 
 def only_heads_of(known: KnownRecords) -> AbstractContextManager[None]:
     """Return a context in which lists decode only the headers of the records that `known` reports."""
-    return holding(KNOWN, known)
+    return set_temporarily(KNOWN, known)
 
 
 class HeadReader:
@@ -67,7 +67,7 @@ class HeadReader:
         read = attrgetter(self._names[member])
         return read if keys == (member,) else lambda head: path_writer.value_at({member: read(head)}, keys)
 
-    def page(self, answer: Answer) -> tuple[Doc, list[msgspec.Raw], list[Any]] | None:
+    def page(self, answer: SystemResponse) -> tuple[Doc, list[msgspec.Raw], list[Any]] | None:
         """Return the page metadata, the raw records and their headers, or None if the page is unsupported."""
         if not self._supported or answer.status != 200:
             return None

@@ -25,10 +25,16 @@ from medmost.systems.adapter.paths import place_reader
 from medmost.systems.adapter.record import RecordForm, with_retained_cleared
 from medmost.systems.adapter.references import References
 from medmost.systems.contract import Accepted, Cursor, Health, Page, SignedFile, Write
-from medmost.systems.error_mapping import Complaint, after_a_write, moved_on, page_error, refused
+from medmost.systems.error_mapping import (
+    RemoteError,
+    after_write,
+    invalid_response_error,
+    rejection_error,
+    stale_error,
+)
 from medmost.systems.health import HealthView
-from medmost.systems.http.client import Answer, Call, Http, encoded
-from medmost.systems.http.tokens import TokenKeeper
+from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode_json
+from medmost.systems.http.tokens import TokenManager
 from medmost.systems.settings import SystemSettings
 from medmost.systems.signing.signer import Signer
 
@@ -47,10 +53,10 @@ class DescribedSystem:
 
     def __init__(
         self,
-        http: Http,
+        http: HttpClient,
         system: SystemFile,
         settings: SystemSettings,
-        tokens: TokenKeeper | None,
+        tokens: TokenManager | None,
         signer: Signer | None = None,
     ) -> None:
         """Initialize the client. `settings.collections` lists the kinds that the system supports."""
@@ -149,7 +155,7 @@ class DescribedSystem:
             _decoded(place_reader(place)(body)) for place in (config.file, config.doctor, config.organization)
         )
         if not file or not doctor:
-            raise page_error(self.side, "a document without a signature", "документ без подписи")
+            raise invalid_response_error(self.side, "a document without a signature", "документ без подписи")
         return SignedFile(file, doctor, organization)
 
     async def find(
@@ -176,11 +182,13 @@ class DescribedSystem:
         rows = await self._references.shown(self._requests.found(kind, body, items), until)
         found = [self._form.observation(kind, row) for row in rows]
         if origin is not None and any(observation.origin != origin for observation in found):
-            raise page_error(
+            raise invalid_response_error(
                 self.side, "a search by our mark is ignored", "поиск по нашей метке не действует"
             )
         if self._lists.goes_on(body, len(rows)):
-            raise page_error(self.side, "a search finds more than a page", "поиск находит больше страницы")
+            raise invalid_response_error(
+                self.side, "a search finds more than a page", "поиск находит больше страницы"
+            )
         return found
 
     # Writing
@@ -199,7 +207,7 @@ class DescribedSystem:
         retry = msgspec.structs.replace(
             write, doc=cleared, base=written.doc, expected=written.version, key=f"{write.key}-null"
         )
-        with after_a_write(self.side):
+        with after_write(self.side):
             try:
                 return await self._write(retry, until)
             except (Refused, Stale):
@@ -252,7 +260,7 @@ class DescribedSystem:
             raise self._unknown()
         if response.status in config.later:
             return Accepted()
-        with after_a_write(self.side):
+        with after_write(self.side):
             record = self._requests.record_of(write.kind, response) if response.body else None
             written = self._form.observation_if_whole(write.kind, record)
             # The response to a partial write is not expected to match the request.
@@ -280,15 +288,17 @@ class DescribedSystem:
             record = self._form.observation_if_whole(kind, self._requests.record_of(kind, response))
             if record is not None and record.gone:
                 return record
-        with after_a_write(self.side):
+        with after_write(self.side):
             observation = await self.read(kind, ref)
         if observation is None:
             return Observation(side=self.side, kind=kind, ref=ref, version=expected + 1, doc=None)
         if observation.gone:
             return observation
         if observation.version != expected:
-            raise moved_on(self.side)
-        raise page_error(self.side, "a deleted record is still there", "удалённая запись осталась на месте")
+            raise stale_error(self.side)
+        raise invalid_response_error(
+            self.side, "a deleted record is still there", "удалённая запись осталась на месте"
+        )
 
     # Webhooks and health
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
@@ -300,7 +310,7 @@ class DescribedSystem:
         webhooks = self._system.webhooks
         if webhooks is None:
             return
-        body = encoded({"url": url, "secret": secret, "collections": collections})
+        body = encode_json({"url": url, "secret": secret, "collections": collections})
         call = Call(
             operation="write",
             method="POST",
@@ -334,7 +344,9 @@ class DescribedSystem:
         await self._http.close()
 
     # Responses
-    async def _read_written(self, write: Write, response: Answer, record: Any, until: float) -> Observation:
+    async def _read_written(
+        self, write: Write, response: SystemResponse, record: Any, until: float
+    ) -> Observation:
         """Read a record back after a write whose response has at most its ID or URL.
 
         Raises Transient if neither the response nor the record confirms the write.
@@ -346,23 +358,23 @@ class DescribedSystem:
         if ref is None and (location := response.headers.get("Location")) is not None:
             ref = self._requests.ref_in(location)
         if ref is None:
-            raise page_error(
+            raise invalid_response_error(
                 self.side, "an item has no id or version", "у записи нет идентификатора или версии"
             )
         observation = await self.read(write.kind, ref, until)
         if observation is None:
-            raise page_error(self.side, "a written record is not there", "записанной записи нет")
+            raise invalid_response_error(self.side, "a written record is not there", "записанной записи нет")
         confirmed = write.ref is None or self._confirms(response, record)
         if not confirmed and observation.version == write.expected:
             en, ru = (
                 "neither the answer nor the record shows a change",
                 "ни ответ, ни запись не показывают изменения",
             )
-            raise page_error(self.side, en, ru)
+            raise invalid_response_error(self.side, en, ru)
         as_written = confirmed and self._is_as_written(write, record, observation)
         return observation if as_written else msgspec.structs.replace(observation, read_back=True)
 
-    def _confirms(self, response: Answer, record: Any) -> bool:
+    def _confirms(self, response: SystemResponse, record: Any) -> bool:
         """Return whether a response without the full record confirms the write.
 
         Some systems return errors with status 200, and the definition may not describe them.
@@ -385,7 +397,9 @@ class DescribedSystem:
             self._form.next_version(write.expected),
         )
 
-    async def _tombstone(self, kind: str, ref: str, response: Answer | None, until: float) -> Observation:
+    async def _tombstone(
+        self, kind: str, ref: str, response: SystemResponse | None, until: float
+    ) -> Observation:
         """Return a tombstone, with the version from the response body or from the deletion list."""
         if self._lists.tombstones is None:
             record = (
@@ -394,7 +408,9 @@ class DescribedSystem:
             return self._form.observation_if_whole(kind, record) or self._form.gone(kind, ref, record)
         gone = await self._lists.tombstones.of_record(kind, ref, until)
         if gone is None:
-            raise page_error(self.side, "a deleted record has no version", "у удалённой записи нет версии")
+            raise invalid_response_error(
+                self.side, "a deleted record has no version", "у удалённой записи нет версии"
+            )
         return gone
 
     async def _guard(self, kind: str, ref: str, expected: int) -> Observation:
@@ -403,11 +419,11 @@ class DescribedSystem:
         if observation is None:
             raise self._unknown()
         if observation.gone or observation.version != expected:
-            raise moved_on(self.side)
+            raise stale_error(self.side)
         return observation
 
     def _unknown(self) -> Refused:
-        return refused(self.side, Complaint("not_found", "Записи нет в системе"))
+        return rejection_error(self.side, RemoteError("not_found", "Записи нет в системе"))
 
     def _end(self) -> float:
         return self._http.clock.monotonic() + self._settings.deadline

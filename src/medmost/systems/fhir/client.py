@@ -14,11 +14,11 @@ from urllib.parse import urlencode
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Doc
 from medmost.systems.adapter.definition.language import SystemFile
-from medmost.systems.clock_skew import Timekeeper
-from medmost.systems.error_mapping import page_error
+from medmost.systems.clock_skew import RemoteClock
+from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.fhir.graph import Graph, Lookup
 from medmost.systems.fhir.identifiers import equivalents, search_token
-from medmost.systems.http.client import FORM, Answer, Call, Http
+from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient, SystemResponse
 from medmost.systems.http.urls import query, segment
 
 BATCH_SIZE = 50
@@ -80,7 +80,7 @@ def _objects(value: Any) -> list[Doc]:
 class FhirClient:
     """Requests to one server. `until` is a monotonic deadline."""
 
-    def __init__(self, http: Http, system: SystemFile, base_url: str, server_time: Timekeeper) -> None:
+    def __init__(self, http: HttpClient, system: SystemFile, base_url: str, server_time: RemoteClock) -> None:
         self.side = http.side
         self.server_time = server_time
         self.last_date: datetime | None = None  # from the latest response, without clock estimates
@@ -127,14 +127,18 @@ class FhirClient:
         if base := str(member(statement, "implementation", "url") or "").rstrip("/"):
             self.bases += (base,)
 
-    async def read(self, type_: str, id_: str, until: float, version: str = "") -> tuple[Doc | None, Answer]:
+    async def read(
+        self, type_: str, id_: str, until: float, version: str = ""
+    ) -> tuple[Doc | None, SystemResponse]:
         """Return a resource, or None if it is unknown or deleted, together with the response."""
         path = f"/{type_}/{segment(id_)}" + (f"/_history/{segment(version)}" if version else "")
         response = await self._get(f"/{type_}/{{id}}", path, until, (200, 404, GONE))
         self.time_of(response)
         resource = response.object() if response.status == 200 else None
         if resource is not None and resource.get("resourceType") != type_:
-            raise page_error(self.side, f"the response is not a {type_}", f"в ответе нет ресурса {type_}")
+            raise invalid_response_error(
+                self.side, f"the response is not a {type_}", f"в ответе нет ресурса {type_}"
+            )
         return resource, response
 
     async def page(self, path: str, parameters: Parameters, until: float) -> Bundle:
@@ -149,10 +153,12 @@ class FhirClient:
             path = link.removeprefix(base)
         elif link.startswith("?"):
             path = route + link
-        elif (own := self._http.own_path(link)) is not None:
+        elif (own := self._http.relative_path(link)) is not None:
             path = own.removeprefix(self._root)
         else:
-            raise page_error(self.side, "an address leads to another host", "адрес ведёт на другой узел")
+            raise invalid_response_error(
+                self.side, "an address leads to another host", "адрес ведёт на другой узел"
+            )
         return self._bundle(await self._get(route, path, until, (200,)))
 
     async def search(self, type_: str, parameters: Parameters, until: float) -> list[Doc]:
@@ -160,7 +166,13 @@ class FhirClient:
         path = f"{self._root}/{type_}/_search"
         body = urlencode({"_count": BATCH_SIZE, **parameters}).encode()
         call = Call(
-            operation="read", method="POST", route=path, path=path, until=until, body=body, content_type=FORM
+            operation="read",
+            method="POST",
+            route=path,
+            path=path,
+            until=until,
+            body=body,
+            content_type=FORM_CONTENT_TYPE,
         )
         bundle = self._bundle(await self._http.call(call))
         found = bundle.resources(type_)
@@ -169,7 +181,9 @@ class FhirClient:
                 return found
             bundle = await self.follow(bundle.next, f"/{type_}", until)
             found += bundle.resources(type_)
-        raise page_error(self.side, "a search has too many results", "поиск находит слишком много записей")
+        raise invalid_response_error(
+            self.side, "a search has too many results", "поиск находит слишком много записей"
+        )
 
     async def search_any(self, type_: str, name: str, values: Sequence[str], until: float) -> list[Doc]:
         """Return the resources that match any of the values."""
@@ -189,7 +203,9 @@ class FhirClient:
             for entry in bundle.entries:
                 yield entry
             if bundle.next in links:
-                raise page_error(self.side, "the next page was read already", "страница уже прочитана")
+                raise invalid_response_error(
+                    self.side, "the next page was read already", "страница уже прочитана"
+                )
             links.add(bundle.next or "")
             bundle = None if bundle.next is None else await self.follow(bundle.next, route, until)
 
@@ -241,7 +257,7 @@ class FhirClient:
             if target is not None and (lookup := Lookup("beneficiary", "Coverage", target.id)) in group:
                 graph.loaded[lookup].append(coverage)
 
-    def time_of(self, response: Answer) -> datetime:
+    def time_of(self, response: SystemResponse) -> datetime:
         """Return the server's clock from a response's Date header, or else its last known value."""
         try:
             time = parsedate_to_datetime(response.headers.get("Date", ""))
@@ -251,16 +267,18 @@ class FhirClient:
         self.last_date = time
         return time
 
-    async def _get(self, route: str, path: str, until: float, ok: tuple[int, ...]) -> Answer:
+    async def _get(self, route: str, path: str, until: float, ok: tuple[int, ...]) -> SystemResponse:
         root = self._root
         return await self._http.call(
             Call(operation="read", method="GET", route=root + route, path=root + path, until=until, ok=ok)
         )
 
-    def _bundle(self, response: Answer) -> Bundle:
+    def _bundle(self, response: SystemResponse) -> Bundle:
         body = response.object()
         if body.get("resourceType", "Bundle") != "Bundle" or not isinstance(body.get("entry", []), list):
-            raise page_error(self.side, "the page has no list of records", "на странице нет списка записей")
+            raise invalid_response_error(
+                self.side, "the page has no list of records", "на странице нет списка записей"
+            )
         links = (link.get("url") for link in _objects(body.get("link")) if link.get("relation") == "next")
         next_link, total = next(links, None), body.get("total")
         return Bundle(

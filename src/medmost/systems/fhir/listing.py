@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc
-from medmost.systems.error_mapping import page_error
+from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.fhir.client import Bundle, FhirClient, Parameters, member
 from medmost.systems.fhir.datatypes import instant
 
@@ -80,7 +80,9 @@ class Listing:
         while True:
             keys = {_key(resource) for resource in bundle.resources(type_)}
             if bundle.next in links or (keys and keys <= received):
-                raise page_error(client.side, "the next page was read already", "страница уже прочитана")
+                raise invalid_response_error(
+                    client.side, "the next page was read already", "страница уже прочитана"
+                )
             received |= keys
             offset += len(keys)
             # A few servers report a total but provide no links. They accept the non-standard `_offset`.
@@ -113,9 +115,13 @@ class Listing:
         side = self._client.side
         stamps = [stamp for r in resources if (stamp := instant(member(r, "meta", "lastUpdated")))]
         if len(stamps) < len(resources):
-            raise page_error(side, "a resource has no meta.lastUpdated", "у ресурса нет meta.lastUpdated")
+            raise invalid_response_error(
+                side, "a resource has no meta.lastUpdated", "у ресурса нет meta.lastUpdated"
+            )
         if since is not None and any(stamp < since - SECOND for stamp in stamps):
-            raise page_error(side, "the server ignores _lastUpdated", "сервер не учитывает _lastUpdated")
+            raise invalid_response_error(
+                side, "the server ignores _lastUpdated", "сервер не учитывает _lastUpdated"
+            )
         return stamps
 
 

@@ -12,7 +12,7 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paths import place_reader
 from medmost.systems.adapter.times import BEGINNING
-from medmost.systems.error_mapping import page_error
+from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.fhir.client import BATCH_SIZE, GONE, FhirClient, member
 from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.graph import Graph, Lookup, Normalized, parse_reference
@@ -101,7 +101,7 @@ class Reader:
             version = version_of(resource, record.parts, by_time=self._by_time(self._types[kind]))
             if not isinstance(id_, str) or version is None:
                 en, ru = "an item has no id or version", "у записи нет идентификатора или версии"
-                raise page_error(self._client.side, en, ru)
+                raise invalid_response_error(self._client.side, en, ru)
             if record.incomplete:  # a missing part has no timestamp, so use the time when it was missed
                 version = max(version + 1, read_at - 1_000_000)
             observations.append(

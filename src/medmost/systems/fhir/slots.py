@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 
 from medmost.domain.errors import Stale
 from medmost.domain.record import Doc, Side
-from medmost.systems.error_mapping import Complaint, put_off, refused
+from medmost.systems.error_mapping import RemoteError, rejection_error, retry_later_error
 from medmost.systems.fhir.client import FhirClient, member
 from medmost.systems.fhir.datatypes import descendants, instant
 from medmost.systems.fhir.graph import Target, parse_reference
@@ -40,14 +40,16 @@ class Slots:
                 return own[0]
             slot = next((slot for slot in usable if slot.get("status") == "free"), None)
             if slot is None:
-                raise refused(self._side, Complaint("slot-taken", "Время уже занято", means="slot_taken"))
+                raise rejection_error(
+                    self._side, RemoteError("slot-taken", "Время уже занято", means="slot_taken")
+                )
             identifiers = [*_other_identifiers(slot), {"system": RESERVATION, "value": owner}]
             try:
                 await self._update(slot | {"status": "busy", "identifier": identifiers}, until)
             except Stale:
                 continue
             return slot
-        raise put_off(self._side, None)
+        raise retry_later_error(self._side, None)
 
     async def release(self, appointment: Doc, owner: str, until: float) -> None:
         """Free the busy Slots that an appointment referenced, unless another booking uses them."""

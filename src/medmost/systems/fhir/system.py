@@ -19,7 +19,13 @@ from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.adapter.templates import filled_all, names_in
 from medmost.systems.contract import Accepted, Cursor, Page, Write
-from medmost.systems.error_mapping import Complaint, after_a_write, moved_on, page_error, refused
+from medmost.systems.error_mapping import (
+    RemoteError,
+    after_write,
+    invalid_response_error,
+    rejection_error,
+    stale_error,
+)
 from medmost.systems.fhir.client import FhirClient, Parameters, member
 from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants, instant
 from medmost.systems.fhir.graph import Lookup
@@ -28,8 +34,8 @@ from medmost.systems.fhir.listing import Listing
 from medmost.systems.fhir.reader import PART_TYPES, Reader
 from medmost.systems.fhir.slots import OCCUPYING, UPCOMING, Slots
 from medmost.systems.fhir.write_back import apply_profile, pruned, updated
-from medmost.systems.http.client import Answer, Call, Http, encoded
-from medmost.systems.http.tokens import TokenKeeper
+from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode_json
+from medmost.systems.http.tokens import TokenManager
 from medmost.systems.http.urls import segment
 from medmost.systems.settings import SystemSettings
 
@@ -41,7 +47,7 @@ class FhirSystem(DescribedSystem):
     """The system file provides the login, headers, filters and error codes. R4 defines the rest."""
 
     def __init__(
-        self, http: Http, system: SystemFile, settings: SystemSettings, tokens: TokenKeeper | None
+        self, http: HttpClient, system: SystemFile, settings: SystemSettings, tokens: TokenManager | None
     ) -> None:
         super().__init__(http, system, settings, tokens)
         self._options = system.fhir or FhirOptions()
@@ -66,7 +72,11 @@ class FhirSystem(DescribedSystem):
         batches = self._listing.scan(type_, query, since, to_the_end=False)
         batch = await anext(batches, None)
         assert batch is not None
-        if started is None and since is not None and (lost := lists.their_time.set_back(kind, batch.time)):
+        if (
+            started is None
+            and since is not None
+            and (lost := lists.their_time.backward_jump(kind, batch.time))
+        ):
             cycle_since = since - lost
             batches = self._listing.scan(type_, query, cycle_since, to_the_end=False)
             batch = await anext(batches)
@@ -121,7 +131,7 @@ class FhirSystem(DescribedSystem):
             return []
         found = await self._reader.records(kind, resources, until)
         if origin is not None and any(record.origin != origin for record in found):
-            raise page_error(
+            raise invalid_response_error(
                 self.side, "a search by our mark is ignored", "поиск по нашей метке не действует"
             )
         return found
@@ -226,7 +236,7 @@ class FhirSystem(DescribedSystem):
         is_vacated = resource.get("status") in ("cancelled", "entered-in-error")
         if stored.get("status") in OCCUPYING and (is_vacated or stored.get("slot") != resource.get("slot")):
             await self._release_slot(stored, owner, until)
-        with after_a_write(self.side):
+        with after_write(self.side):
             return await self._written(write, response, until)
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
@@ -235,15 +245,17 @@ class FhirSystem(DescribedSystem):
         await self._conditional("DELETE", kind, stored, None, key, until)
         if stored.get("status") in UPCOMING:
             await self._release_slot(stored, self._slot_owner(stored), until)
-        with after_a_write(self.side):
+        with after_write(self.side):
             record = await self.read(kind, ref)
         if record is None:
             return Observation(side=self.side, kind=kind, ref=ref, version=expected + 1, doc=None)
         if record.gone:
             return record
         if record.version != expected:
-            raise moved_on(self.side)
-        raise page_error(self.side, "a deleted record is still there", "удалённая запись осталась на месте")
+            raise stale_error(self.side)
+        raise invalid_response_error(
+            self.side, "a deleted record is still there", "удалённая запись осталась на месте"
+        )
 
     async def update_unchecked(self, record: Observation) -> None:
         """Rewrite a test record without reading it first, to test whether the server checks `If-Match`."""
@@ -266,20 +278,20 @@ class FhirSystem(DescribedSystem):
             return stored, updated(stored, base, write.doc, self._reader.graph())
         except UnreadableError as error:
             reason = f"Значение хранится в {error.path} и меняется только в самой системе"
-            raise refused(self.side, Complaint("not-supported", reason, error.path)) from None
+            raise rejection_error(self.side, RemoteError("not-supported", reason, error.path)) from None
 
     async def _stored(self, kind: str, ref: str, expected: int, base: Doc | None, until: float) -> Doc:
         """Return the resource as the server stores it. Raise `Stale` unless it has the expected version."""
         stored, response = await self._client.read(self._types[kind], ref, until)
         if stored is None:
-            raise moved_on(self.side) if response.status != 404 else self._unknown()
+            raise stale_error(self.side) if response.status != 404 else self._unknown()
         (record,) = await self._reader.records(kind, [stored], until)
         # A deleted part leaves no timestamp, so the version can be lower although the resource is unchanged.
         is_unchanged = (
             record.version < expected and base is not None and base.get("meta") == stored.get("meta")
         )
         if record.ref != ref or (record.version != expected and not is_unchanged):
-            raise moved_on(self.side)
+            raise stale_error(self.side)
         return stored
 
     async def _link_references(self, resource: Doc, stored: Doc, until: float) -> None:
@@ -346,14 +358,14 @@ class FhirSystem(DescribedSystem):
             path=route.replace("{id}", segment(str(slot["id"]))),
             until=until,
             headers={"If-Match": f'W/"{member(slot, "meta", "versionId")}"'},
-            body=encoded(slot),
+            body=encode_json(slot),
             content_type=self._system.accepts,
             ok=(200, 204, 409),
         )
         if (await self._http.call(call)).status == 409:
-            raise moved_on(self.side)
+            raise stale_error(self.side)
 
-    async def _send(self, write: Write, resource: Doc, stored: Doc, until: float) -> Answer:
+    async def _send(self, write: Write, resource: Doc, stored: Doc, until: float) -> SystemResponse:
         if stored:
             return await self._conditional("PUT", write.kind, stored, resource, write.key, until)
         words, values = self._system.create, {"key": write.key, "origin": write.origin}
@@ -363,7 +375,7 @@ class FhirSystem(DescribedSystem):
 
     async def _conditional(
         self, method: Any, kind: str, stored: Doc, body: Doc | None, key: str, until: float
-    ) -> Answer:
+    ) -> SystemResponse:
         """Update or delete a resource on the condition that its version is unchanged."""
         words = self._system.delete if body is None else self._system.change
         ref, tag = str(stored["id"]), member(stored, "meta", "versionId")
@@ -377,10 +389,10 @@ class FhirSystem(DescribedSystem):
             # Status 409 can mean a version conflict or a business rule. The current version shows which.
             current, _ = await self._client.read(self._types[kind], ref, until)
             if member(current, "meta", "versionId") != tag:
-                raise moved_on(self.side) from None
+                raise stale_error(self.side) from None
             raise
 
-    async def _written(self, write: Write, response: Answer, until: float) -> Observation:
+    async def _written(self, write: Write, response: SystemResponse, until: float) -> Observation:
         """Return the record from the response, or read it if the server returned no resource."""
         body = response.object() if response.body else {}
         if body.get("resourceType") == self._types[write.kind] and self._reader.own_version(body) is not None:
@@ -388,7 +400,7 @@ class FhirSystem(DescribedSystem):
         ref = write.ref or self._requests.ref_in(response.headers.get("Location"))
         record = await self.read(write.kind, ref, until)
         if record is None:
-            raise page_error(self.side, "a written record is not there", "записанной записи нет")
+            raise invalid_response_error(self.side, "a written record is not there", "записанной записи нет")
         tag = response.headers.get("ETag")
         is_as_written = tag == f'W/"{member(record.doc, "meta", "versionId")}"' if tag else write.ref is None
         return msgspec.structs.replace(record, read_back=not is_as_written)

@@ -6,15 +6,15 @@ import base64
 from typing import Any
 
 from medmost.domain.record import Side
-from medmost.systems.error_mapping import page_error
-from medmost.systems.gosuslugi.token_check import part_of
-from medmost.systems.http.client import Call, Http
+from medmost.systems.error_mapping import invalid_response_error
+from medmost.systems.gosuslugi.token_check import decode_jwt_part
+from medmost.systems.http.client import Call, HttpClient
 from medmost.systems.http.tokens import Grant
 from medmost.systems.http.urls import query, segment
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import Signer
 
-UNKNOWN_LIFE = 600.0
+DEFAULT_LIFETIME_SECONDS = 600.0
 """The assumed lifetime in seconds if a token has none. An earlier expiry costs one 401 and one renewal."""
 
 
@@ -24,7 +24,7 @@ class ExtAppToken:
     The signature is a detached CMS signature of the API key, encoded as base64url without padding.
     """
 
-    def __init__(self, http: Http, settings: GosuslugiSettings, signer: Signer, path: str) -> None:
+    def __init__(self, http: HttpClient, settings: GosuslugiSettings, signer: Signer, path: str) -> None:
         """Initialize the client. `path` is the token endpoint and contains the placeholder `{api_key}`."""
         self._http = http
         self._settings = settings
@@ -48,7 +48,7 @@ class ExtAppToken:
         data = response.object()
         token = data.get("accessTkn")
         if not isinstance(token, str) or not token:
-            raise page_error(
+            raise invalid_response_error(
                 Side.GOSUSLUGI, "the token response has no accessTkn", "в ответе нет маркера доступа"
             )
         return Grant(token, _token_lifetime(data, token))
@@ -58,8 +58,8 @@ def _token_lifetime(data: dict[str, Any], token: str) -> float:
     seconds = data.get("expiresIn")
     if isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0:
         return float(seconds)
-    claims = part_of(token, 1) or {}  # not verified, because the claims only schedule the renewal
+    claims = decode_jwt_part(token, 1) or {}  # not verified, because the claims only schedule the renewal
     issued_at, expires_at = claims.get("iat", claims.get("nbf")), claims.get("exp")
     if isinstance(issued_at, int) and isinstance(expires_at, int) and expires_at > issued_at:
         return float(expires_at - issued_at)
-    return UNKNOWN_LIFE
+    return DEFAULT_LIFETIME_SECONDS

@@ -18,20 +18,20 @@ import msgspec
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc
 from medmost.systems.code_tables import read_codes
-from medmost.systems.gosuslugi.smev3 import Smev3, Smev3Answer, StaleMessageId
+from medmost.systems.gosuslugi.smev3 import Smev3, Smev3Response, StaleMessageId
 from medmost.systems.settings import Smev3Settings
 from medmost.systems.soap.envelope import Templates
 
-EVENTS: Final = "http://epgu.gosuslugi.ru/lk/order/event/3.1.1"
-ANSWER: Final = "eventServiceResponse"
+EVENTS_NAMESPACE: Final = "http://epgu.gosuslugi.ru/lk/order/event/3.1.1"
+RESPONSE_ELEMENT: Final = "eventServiceResponse"
 TABLE: Final = "event-status.csv"
-TRIES: Final = 20
+MAX_MESSAGE_IDS: Final = 20
 """The maximum number of message IDs for one event. Each rejection requires a new ID."""
 _UUID_EPOCH: Final = datetime(1582, 10, 15, tzinfo=UTC)  # the epoch of UUID timestamps
 _TICKS_PER_SECOND: Final = 10_000_000
 _DAY_SECONDS: Final = 86_400
 
-Refusals = Callable[[Sequence[str]], Awaitable[set[str]]]
+RejectionLookup = Callable[[Sequence[str]], Awaitable[set[str]]]
 """A callback that takes message IDs and returns those that were rejected."""
 
 
@@ -54,7 +54,7 @@ class StatusEvents:
         exchange: Smev3,
         templates: Templates,
         codes: dict[str, EventCode],
-        refused: Refusals,
+        refused: RejectionLookup,
         now: Callable[[], float],
     ) -> None:
         self._settings, self._exchange, self._templates = settings, exchange, templates
@@ -80,7 +80,9 @@ class StatusEvents:
         )
         today = datetime.fromtimestamp(self._now() // _DAY_SECONDS * _DAY_SECONDS, UTC)
         for id_time in (at, today):  # СМЭВ rejects old message IDs, so fall back to today's date
-            message_ids = [message_name(order, row, id_time, attempt) for attempt in range(TRIES)]
+            message_ids = [
+                event_message_id(order, row, id_time, attempt) for attempt in range(MAX_MESSAGE_IDS)
+            ]
             rejected_ids = await self._find_rejected(message_ids)
             try:
                 await self._exchange.send(
@@ -99,11 +101,13 @@ class StatusEvents:
         )
         raise Refused("MM-SMEV-REFUSED", ru, en, said="StaleMessageId", reason=ru)
 
-    async def next_answer(self) -> Smev3Answer | None:
+    async def next_answer(self) -> Smev3Response | None:
         """Return the next response to an event from the portal or СМЭВ, or None if the queue is empty."""
-        return await self._exchange.next_answer(EVENTS, ANSWER, datetime.fromtimestamp(self._now(), UTC))
+        return await self._exchange.next_answer(
+            EVENTS_NAMESPACE, RESPONSE_ELEMENT, datetime.fromtimestamp(self._now(), UTC)
+        )
 
-    async def acknowledge(self, response: Smev3Answer) -> None:
+    async def acknowledge(self, response: Smev3Response) -> None:
         """Remove a response from the queue."""
         await self._exchange.acknowledge(response.id)
 
@@ -111,7 +115,7 @@ class StatusEvents:
         await self._exchange.close()
 
 
-def message_name(order: str, row: Doc, at: datetime, attempt: int) -> str:
+def event_message_id(order: str, row: Doc, at: datetime, attempt: int) -> str:
     """Return an event's message ID, a version 1 UUID that encodes the time `at` and the order number."""
     text = "|".join(
         str(part) for part in (row.get("statusId"), row.get("at"), row.get("originRowId"), attempt)
@@ -129,7 +133,7 @@ def message_name(order: str, row: Doc, at: datetime, attempt: int) -> str:
     return str(UUID(fields=(*fields, order_bits & ((1 << 48) - 1)), version=1))
 
 
-def order_of(message: str) -> str:
+def order_from_message_id(message: str) -> str:
     """Return the order number that is encoded in a message ID."""
     message_id = UUID(message)
     return str((message_id.clock_seq << 48) | message_id.node)

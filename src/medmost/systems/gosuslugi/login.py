@@ -17,10 +17,10 @@ import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Side
-from medmost.systems.error_mapping import Complaint, page_error
-from medmost.systems.gosuslugi.policy_holders import Holder, holders_of
-from medmost.systems.gosuslugi.token_check import Subject, TokenCheck
-from medmost.systems.http.client import FORM, Call, Http
+from medmost.systems.error_mapping import RemoteError, invalid_response_error
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, parse_holders
+from medmost.systems.gosuslugi.token_check import Subject, TokenValidator
+from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient
 from medmost.systems.http.urls import segment
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import Signer
@@ -39,15 +39,15 @@ class EsiaAccount(msgspec.Struct, frozen=True, kw_only=True):
 
     oid: str
     trusted: bool
-    holders: tuple[Holder, ...]
+    holders: tuple[EsiaPolicyHolder, ...]
 
 
 class EsiaLogin:
     """The ЕСИА login flow. `http` must point to ЕСИА and must not add the organization's token."""
 
-    def __init__(self, http: Http, settings: GosuslugiSettings, signer: Signer) -> None:
+    def __init__(self, http: HttpClient, settings: GosuslugiSettings, signer: Signer) -> None:
         self._http, self._settings, self._signer = http, settings, signer
-        self._validator = TokenCheck(
+        self._validator = TokenValidator(
             self._fetch_certificates, http.clock, settings.client, settings.esia_issuer
         )
 
@@ -71,7 +71,7 @@ class EsiaLogin:
         tokens = await self._exchange_code(code, verifier, redirect_uri)
         access_token, id_token = tokens.get("access_token"), tokens.get("id_token")
         if not isinstance(access_token, str) or not isinstance(id_token, str):
-            raise page_error(
+            raise invalid_response_error(
                 Side.GOSUSLUGI, "the token response is missing a token", "в ответе ЕСИА нет маркера"
             )
         subject = await self._validator.subject(id_token, access_token)
@@ -123,15 +123,15 @@ class EsiaLogin:
                 path=TOKEN,
                 until=self._deadline(),
                 body=urlencode(form).encode(),
-                content_type=FORM,
+                content_type=FORM_CONTENT_TYPE,
                 ok=(200, 400),
             )
         )
         body = response.object()
         if response.status != 200:
-            raise refusal(str(body.get("error_description", body.get("error", ""))))
+            raise login_error(str(body.get("error_description", body.get("error", ""))))
         if body.get("state") != state:
-            raise page_error(
+            raise invalid_response_error(
                 Side.GOSUSLUGI, "the token response has a different state", "ответ ЕСИА на другой запрос"
             )
         return body
@@ -144,7 +144,7 @@ class EsiaLogin:
         children = await self._read(subject.oid, "/kids", access_token) if "kid_medical_doc" in scopes else {}
         trusted = subject.trusted and person.get("trusted") is True
         return EsiaAccount(
-            oid=subject.oid, trusted=trusted, holders=holders_of(subject.oid, person, documents, children)
+            oid=subject.oid, trusted=trusted, holders=parse_holders(subject.oid, person, documents, children)
         )
 
     async def _read(self, oid: str, subpath: str, access_token: str) -> dict[str, Any]:
@@ -167,12 +167,12 @@ class EsiaLogin:
         return self._http.clock.monotonic() + self._settings.deadline
 
 
-def refusal(description: str) -> Refused:
+def login_error(description: str) -> Refused:
     """Convert an ЕСИА error description to an error message for the citizen."""
     match = _ERROR_CODE.search(description)
     code = match[0] if match else "error"
     if code == _UNTRUSTED:
-        return untrusted(code)
+        return unverified_account_error(code)
     if code == _DECLINED_BY_USER:
         ru = "Вы не разрешили передать данные со страницы Госуслуг: без них полис не подключить"
         return Refused(
@@ -185,7 +185,7 @@ def refusal(description: str) -> Refused:
     return Refused("MM-LINK-ESIA", ru, f"{en}: log in again", said=code, reason=description[:200])
 
 
-def untrusted(said: str = "") -> Refused:
+def unverified_account_error(said: str = "") -> Refused:
     """Return the error for a Gosuslugi account whose identity has not been verified."""
     return Refused(
         "MM-LINK-UNTRUSTED",
@@ -198,8 +198,8 @@ def untrusted(said: str = "") -> Refused:
     )
 
 
-def complain(status: int, data: Any) -> Complaint:
+def parse_esia_error(status: int, data: Any) -> RemoteError:
     """Parse an error response of the ЕСИА REST API, which has the form `{"code", "message"}`."""
     body = data if isinstance(data, dict) else {}
     code = _ERROR_CODE.search(str(body.get("code", body.get("error_description", ""))))
-    return Complaint(code[0] if code else f"HTTP {status}", str(body.get("message", ""))[:200])
+    return RemoteError(code[0] if code else f"HTTP {status}", str(body.get("message", ""))[:200])

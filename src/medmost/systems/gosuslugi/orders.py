@@ -19,8 +19,14 @@ from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Doc, Observation, Side
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.contract import Accepted, Write
-from medmost.systems.error_mapping import Complaint, after_a_write, page_error, refused, refuses_request
-from medmost.systems.http.client import Call, Http
+from medmost.systems.error_mapping import (
+    RemoteError,
+    after_write,
+    invalid_response_error,
+    is_rejection,
+    rejection_error,
+)
+from medmost.systems.http.client import Call, HttpClient
 from medmost.systems.http.urls import segment
 from medmost.systems.settings import GosuslugiSettings
 
@@ -31,9 +37,9 @@ SIDE = Side.GOSUSLUGI
 KIND = "request"
 PATIENCE: Final = 3600.0
 """The seconds before a request is read back, if no response to an event has arrived."""
-MOST_PUT_OFF = 50
+MAX_MISSING_ORDERS = 50
 """The maximum number of missing orders. A larger number is treated as a failure of the system."""
-DOUBTFUL = (
+AMBIGUOUS_ERROR_CODES = (
     "MM-SYS-DOWN",
     "MM-SYS-LOST",
     "MM-SYS-PAGE",
@@ -52,7 +58,7 @@ class Orders:
 
     def __init__(
         self,
-        http: Http,
+        http: HttpClient,
         exchange: DescribedSystem,
         settings: GosuslugiSettings,
         events: StatusEvents | None = None,
@@ -73,7 +79,7 @@ class Orders:
         If only some orders fail, they are deferred. If all of them fail, the API is assumed to be down and
         the first error is raised, unless the same orders also failed the previous time. That exception
         prevents a few broken orders from blocking the list forever. The error is also raised if more than
-        `MOST_PUT_OFF` orders fail.
+        `MAX_MISSING_ORDERS` orders fail.
         """
         tasks = [asyncio.ensure_future(self._try_add_order(row, until)) for row in rows]
         try:
@@ -84,7 +90,9 @@ class Orders:
             await asyncio.gather(*tasks, return_exceptions=True)
         errors = {row["id"]: error for row, error in results if error is not None}
         all_failed = len(errors) == len(rows)
-        if errors and ((all_failed and not errors.keys() <= self._failed) or len(errors) > MOST_PUT_OFF):
+        if errors and (
+            (all_failed and not errors.keys() <= self._failed) or len(errors) > MAX_MISSING_ORDERS
+        ):
             self._failed = set(errors)
             raise next(iter(errors.values()))
         return [row for row, _ in results]
@@ -108,7 +116,9 @@ class Orders:
                 the previous row produced.
         """
         if write.ref is None:
-            raise not_ours("a request is submitted by a citizen only", "заявление подаёт только гражданин")
+            raise unsupported_write_error(
+                "a request is submitted by a citizen only", "заявление подаёт только гражданин"
+            )
         if self._events is not None and (rows := new_rows(write.doc)):
             for row in rows:
                 await self._events.tell(order_id_of(write.doc) or write.ref, row)
@@ -119,12 +129,14 @@ class Orders:
             row_write = msgspec.structs.replace(write, doc=row, base=None, expected=version, key=key)
             result = await self._exchange.write(row_write, until)
             if isinstance(result, Accepted):
-                raise page_error(SIDE, "status 202 was not expected", "неожиданный код ответа 202")
+                raise invalid_response_error(
+                    SIDE, "status 202 was not expected", "неожиданный код ответа 202"
+                )
             version, read_back = result.version, read_back or result.read_back
-        with after_a_write(SIDE):
+        with after_write(SIDE):
             observation = await self.read(write.ref, until)
         if observation is None:
-            raise not_ours("the request is not known", "такого заявления нет в системе")
+            raise unsupported_write_error("the request is not known", "такого заявления нет в системе")
         return msgspec.structs.replace(observation, read_back=read_back or observation.version != version)
 
     async def _try_add_order(self, row: Doc, until: float | None) -> tuple[Doc, MedmostError | None]:
@@ -132,9 +144,9 @@ class Orders:
         try:
             return await self._add_order(row, until), None
         except MedmostError as error:
-            if error.code in DOUBTFUL:
+            if error.code in AMBIGUOUS_ERROR_CODES:
                 return row, error
-            if refuses_request(error):
+            if is_rejection(error):
                 return row, None
             raise
 
@@ -149,7 +161,7 @@ class Orders:
                 until = self._http.clock.monotonic() + self._settings.deadline
             doc = await self._fetch_order(str(order_id), until)
         if strict and doc is not None and "order" not in doc:  # an error with a success status
-            raise page_error(SIDE, "the response contains no order", "в ответе нет заявления")
+            raise invalid_response_error(SIDE, "the response contains no order", "в ответе нет заявления")
         order = None if doc is None else _extract_order(doc)
         return row if order is None else {**row, "order": order}
 
@@ -212,9 +224,9 @@ def new_rows(doc: Doc) -> list[Doc]:
     ]
 
 
-def not_ours(en: str, ru: str) -> Refused:
+def unsupported_write_error(en: str, ru: str) -> Refused:
     """Return a rejection for an operation that medmost cannot perform on a request."""
-    return refused(SIDE, Complaint(f"medmost: {en}", ru))
+    return rejection_error(SIDE, RemoteError(f"medmost: {en}", ru))
 
 
 def _row_sort_key(row: Doc) -> tuple[bool, float]:

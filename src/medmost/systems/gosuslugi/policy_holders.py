@@ -23,7 +23,7 @@ class Policy(msgspec.Struct, frozen=True, kw_only=True):
     insurer: str = ""
 
 
-class Holder(msgspec.Struct, frozen=True, kw_only=True):
+class EsiaPolicyHolder(msgspec.Struct, frozen=True, kw_only=True):
     """A policy holder: either the authenticated user or a child in that user's account.
 
     Values are normalized by `domain.values`. A child's `oid` is the ID that ЕСИА returns for the child. It is
@@ -46,9 +46,9 @@ class Holder(msgspec.Struct, frozen=True, kw_only=True):
         return " ".join(part for part in (self.first_name, self.patronymic) if part)
 
 
-def holders_of(
+def parse_holders(
     oid: str, person: dict[str, Any], documents: dict[str, Any], kids: dict[str, Any]
-) -> tuple[Holder, ...]:
+) -> tuple[EsiaPolicyHolder, ...]:
     """Return the account owner followed by the children.
 
     The arguments are the responses of `/rs/prns/{oid}`, `…/docs` and `…/kids`.
@@ -66,13 +66,13 @@ def holders_of(
 
 def _parse_holder(
     oid: str, person: dict[str, Any], documents: Iterable[dict[str, Any]], *, child: bool
-) -> Holder:
+) -> EsiaPolicyHolder:
     def text(name: str) -> str | None:
         value = person.get(name)
         return value if isinstance(value, str) and value.strip() else None
 
     snils = text("snils")
-    return Holder(
+    return EsiaPolicyHolder(
         oid=oid,
         child=child,
         birth_date=iso_date(text("birthDate")),

@@ -19,12 +19,12 @@ from medmost.domain.errors import Refused, Transient
 from medmost.systems.settings import Smev3Settings
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.client import SoapClient
-from medmost.systems.soap.envelope import Message, Templates, canonical, enveloped, text_of
+from medmost.systems.soap.envelope import Message, Templates, build_envelope, canonical, text_of
 
-LATER: Final = frozenset({"DestinationOverflow", "QuoteLimitExceeded", "SMEVFailure"})
+TRANSIENT_FAULTS: Final = frozenset({"DestinationOverflow", "QuoteLimitExceeded", "SMEVFailure"})
 """The SOAP faults that are temporary."""
-SENT_BEFORE, STALE = "MessageIsAlreadySent", "StaleMessageId"
-WAIT: Final = 60.0
+DUPLICATE_FAULT, STALE_ID_FAULT = "MessageIsAlreadySent", "StaleMessageId"
+RETRY_DELAY_SECONDS: Final = 60.0
 """The delay in seconds before retrying after a temporary fault."""
 _DS: Final = "{http://www.w3.org/2000/09/xmldsig#}"
 
@@ -33,7 +33,7 @@ class StaleMessageId(Exception):
     """СМЭВ rejected a message because the timestamp in its ID is too old."""
 
 
-class Smev3Answer(msgspec.Struct, frozen=True):
+class Smev3Response(msgspec.Struct, frozen=True):
     """A response from the queue.
 
     Attributes:
@@ -65,16 +65,16 @@ class Smev3:
         """
         response = await self._call("SendRequest", "smev3-send", content=content, message=message)
         fault = _fault_name(response)
-        if fault in ("", SENT_BEFORE):
+        if fault in ("", DUPLICATE_FAULT):
             return
-        if fault == STALE:
+        if fault == STALE_ID_FAULT:
             raise StaleMessageId
         ru, en = f"СМЭВ не принимает сообщение ({fault})", f"СМЭВ did not accept the message ({fault})"
-        if fault in LATER:
-            raise Transient("MM-SMEV-LATER", ru, en, retry_after=WAIT, arrived=False)
+        if fault in TRANSIENT_FAULTS:
+            raise Transient("MM-SMEV-LATER", ru, en, retry_after=RETRY_DELAY_SECONDS, arrived=False)
         raise Refused("MM-SMEV-REFUSED", ru, en, said=fault, reason=ru)
 
-    async def next_answer(self, namespace: str, element: str, now: datetime) -> Smev3Answer | None:
+    async def next_answer(self, namespace: str, element: str, now: datetime) -> Smev3Response | None:
         """Return the next response of a type, or None if the queue is empty.
 
         The same response is returned until it is acknowledged.
@@ -85,7 +85,7 @@ class Smev3:
         if response is None:
             if fault := _fault_name(message):
                 ru, en = f"СМЭВ не даёт ответов ({fault})", f"cannot fetch responses from СМЭВ ({fault})"
-                raise Transient("MM-SMEV-LATER", ru, en, retry_after=WAIT)
+                raise Transient("MM-SMEV-LATER", ru, en, retry_after=RETRY_DELAY_SECONDS)
             return None
         return read_response(response)
 
@@ -105,7 +105,7 @@ class Smev3:
             digest_algorithm=self._signer.xml_digest,
             **values,
         )
-        return await self._client.call(enveloped(await self._sign(body)), f"urn:{action}")
+        return await self._client.call(build_envelope(await self._sign(body)), f"urn:{action}")
 
     async def _sign(self, text: str) -> str:
         """Fill in the digest and the signature value for the element that the signature references."""
@@ -128,7 +128,7 @@ def signed_form(element: etree._Element) -> bytes:
     return str(Transform().process(canonical(element).decode())).encode()
 
 
-def read_response(response: etree._Element) -> Smev3Answer:
+def read_response(response: etree._Element) -> Smev3Response:
     """Parse a response from the recipient, or from СМЭВ if the request was never delivered."""
     data = response.find("{*}SenderProvidedResponseData")
     original_id = text_of(response, "OriginalMessageId")
@@ -136,16 +136,16 @@ def read_response(response: etree._Element) -> Smev3Answer:
     response_id = text_of(response, "MessageMetadata/MessageId") or text_of(data, "MessageID")
     rejection = text_of(data, "RequestRejected/RejectionReasonDescription")
     if data.find("{*}RequestRejected") is not None:
-        return Smev3Answer(
+        return Smev3Response(
             response_id, original_id, rejection or text_of(data, "RequestRejected/RejectionReasonCode")
         )
     if (status := data.find("{*}AsyncProcessingStatus")) is not None:
-        return Smev3Answer(
+        return Smev3Response(
             response_id, original_id, text_of(status, "SmevFault/Description") or _rejection_category(status)
         )
     content = next(data.iterfind("{*}MessagePrimaryContent/*"), None)
     code = "" if content is None else text_of(content, "code")
-    return Smev3Answer(
+    return Smev3Response(
         response_id, original_id, "" if code in ("", "0") else text_of(content, "message") or code
     )
 

@@ -11,23 +11,29 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc, ListedVersions, Observation
 from medmost.systems.adapter.system import DescribedSystem
 from medmost.systems.contract import Accepted, Cursor, KnownRecords, Page, Write, no_records
-from medmost.systems.error_mapping import refuses_request
+from medmost.systems.error_mapping import is_rejection
 from medmost.systems.gosuslugi.orders import KIND as REQUEST
-from medmost.systems.gosuslugi.orders import MOST_PUT_OFF, Orders, not_ours, order_id_of, without_order
-from medmost.systems.http.client import Http
-from medmost.systems.proxy import Forwarding
+from medmost.systems.gosuslugi.orders import (
+    MAX_MISSING_ORDERS,
+    Orders,
+    order_id_of,
+    unsupported_write_error,
+    without_order,
+)
+from medmost.systems.http.client import HttpClient
+from medmost.systems.proxy import SystemProxy
 from medmost.systems.settings import GosuslugiSettings
 
 if TYPE_CHECKING:
     from medmost.systems.gosuslugi.events import StatusEvents
 
-AGAIN = "again"
-"""The cursor key that lists requests whose order is missing. It holds at most `MOST_PUT_OFF` refs."""
-MOST_FAILURES = 3
+MISSING_ORDERS_KEY = "again"
+"""The cursor key that lists requests whose order is missing. It holds at most `MAX_MISSING_ORDERS` refs."""
+MAX_RETRY_FAILURES = 3
 """The number of failed retries of missing orders after which the rest wait for the next polling cycle."""
 
 
-class Gosuslugi(Forwarding):
+class Gosuslugi(SystemProxy):
     """The Gosuslugi client.
 
     Every call except a list finishes within `settings.deadline` seconds, including queuing and token renewal.
@@ -35,7 +41,7 @@ class Gosuslugi(Forwarding):
 
     def __init__(
         self,
-        http: Http,
+        http: HttpClient,
         settings: GosuslugiSettings,
         exchange: DescribedSystem,
         known: KnownRecords = no_records,
@@ -75,7 +81,9 @@ class Gosuslugi(Forwarding):
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
         if kind == REQUEST:
-            raise not_ours("a request is never deleted by the department", "ведомство не удаляет заявления")
+            raise unsupported_write_error(
+                "a request is never deleted by the department", "ведомство не удаляет заявления"
+            )
         return await self._exchange.delete(kind, ref, expected, key)
 
     async def find(
@@ -111,10 +119,12 @@ class Gosuslugi(Forwarding):
         The cursor lists the requests whose order is missing, and each polling cycle retries them.
         """
         position = (
-            None if cursor is None else {name: value for name, value in cursor.items() if name != AGAIN}
+            None
+            if cursor is None
+            else {name: value for name, value in cursor.items() if name != MISSING_ORDERS_KEY}
         )
         missing: list[str] = []
-        if position is not None and cursor is not None and (refs := cursor.get(AGAIN)):
+        if position is not None and cursor is not None and (refs := cursor.get(MISSING_ORDERS_KEY)):
             recovered, missing = await self._retry_missing_orders(refs)
             yield Page(recovered, _with_missing_refs(position, missing))
         async for page in self._exchange.changes(REQUEST, position):
@@ -165,13 +175,13 @@ class Gosuslugi(Forwarding):
         """
         recovered, missing, failures = list[Observation](), list[str](), 0
         for index, ref in enumerate(refs):
-            if failures == MOST_FAILURES:
+            if failures == MAX_RETRY_FAILURES:
                 return tuple(recovered), refs[index:] + missing
             try:
                 observation = await self.read(REQUEST, ref)
             except MedmostError as error:
                 missing.append(ref)
-                failures += not refuses_request(error)
+                failures += not is_rejection(error)
             else:
                 recovered += [] if observation is None else [observation]
         return tuple(recovered), missing
@@ -181,4 +191,4 @@ class Gosuslugi(Forwarding):
 
 
 def _with_missing_refs(position: Cursor, refs: list[str]) -> Cursor:
-    return {**position, AGAIN: refs[-MOST_PUT_OFF:]} if refs else position
+    return {**position, MISSING_ORDERS_KEY: refs[-MAX_MISSING_ORDERS:]} if refs else position

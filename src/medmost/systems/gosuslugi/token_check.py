@@ -27,11 +27,11 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from medmost.domain.errors import Refused
 from medmost.systems.clock import Clock
 from medmost.systems.signing import gost
-from medmost.systems.signing.certificates import UNREADABLE
+from medmost.systems.signing.certificates import CERTIFICATE_ERRORS
 from medmost.systems.signing.signer import GOST_DIGEST, RAW_BYTES, memory_file
 
-KEYS_SECONDS: Final = 86_400.0
-SKEW: Final = 300.0  # the tolerated clock skew in seconds
+CERTIFICATE_TTL_SECONDS: Final = 86_400.0
+MAX_SKEW_SECONDS: Final = 300.0  # the tolerated clock skew in seconds
 GOST: Final = "GOST3410_2012_256"
 _MAX_FILE_BYTES: Final = 1_000_000
 _PEM: Final = b"-----BEGIN CERTIFICATE-----"
@@ -44,7 +44,7 @@ class Subject(msgspec.Struct, frozen=True):
     trusted: bool
 
 
-class TokenCheck:
+class TokenValidator:
     """A validator for ЕСИА tokens.
 
     `fetch` downloads the certificate archive. `client` and `issuer` are the expected `aud` and `iss` claims.
@@ -77,7 +77,7 @@ class TokenCheck:
 
     async def _validated_claims(self, token: str) -> dict[str, Any]:
         payload, _, encoded_signature = token.rpartition(".")
-        header, claims = part_of(token, 0), part_of(token, 1)
+        header, claims = decode_jwt_part(token, 0), decode_jwt_part(token, 1)
         if header is None or claims is None:
             raise _invalid_token("malformed token")
         if not await self._has_valid_signature(str(header.get("alg")), payload.encode(), encoded_signature):
@@ -88,8 +88,8 @@ class TokenCheck:
             raise _invalid_token("unexpected issuer")
         if (
             not isinstance(expires_at, int)
-            or expires_at + SKEW < now
-            or (isinstance(not_before, int) and not_before - SKEW > now)
+            or expires_at + MAX_SKEW_SECONDS < now
+            or (isinstance(not_before, int) and not_before - MAX_SKEW_SECONDS > now)
         ):
             raise _invalid_token("the token has expired or is not valid yet")
         return claims
@@ -107,13 +107,13 @@ class TokenCheck:
 
     async def _certificates(self, refresh: bool) -> list[bytes]:
         now = self._clock.monotonic()
-        cache_valid = self._keys and now - self._fetched_at < KEYS_SECONDS
-        if not cache_valid or (refresh and now - self._fetched_at > SKEW):
+        cache_valid = self._keys and now - self._fetched_at < CERTIFICATE_TTL_SECONDS
+        if not cache_valid or (refresh and now - self._fetched_at > MAX_SKEW_SECONDS):
             self._keys, self._fetched_at = _extract_certificates(await self._fetch()), now
         return self._keys
 
 
-def part_of(token: str, index: int) -> dict[str, Any] | None:
+def decode_jwt_part(token: str, index: int) -> dict[str, Any] | None:
     """Return the header (0) or claims (1) of a JWT without verifying it, or None if it is malformed."""
     parts = token.split(".")
     if len(parts) != 3:
@@ -156,7 +156,7 @@ def _as_pem(data: bytes) -> list[bytes]:
         parsed = (
             x509.load_pem_x509_certificate(data) if _PEM in data else x509.load_der_x509_certificate(data)
         )
-    except UNREADABLE:
+    except CERTIFICATE_ERRORS:
         return []
     return [parsed.public_bytes(serialization.Encoding.PEM)]
 
@@ -168,7 +168,7 @@ async def _verify(algorithm: str, certificate: bytes, payload: bytes, signature:
         return False
     try:
         key = x509.load_pem_x509_certificate(certificate).public_key()
-    except UNREADABLE:  # the certificate uses the other algorithm
+    except CERTIFICATE_ERRORS:  # the certificate uses the other algorithm
         return False
     if not isinstance(key, rsa.RSAPublicKey):
         return False

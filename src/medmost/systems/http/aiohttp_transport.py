@@ -9,11 +9,11 @@ import aiohttp
 import msgspec
 from yarl import URL
 
-from medmost.systems.http.network_errors import Obstacle, obstacle
-from medmost.systems.http.transport import LARGEST_BODY, HttpRequest, HttpResponse, NoAnswer
+from medmost.systems.http.network_errors import ConnectionProblem, diagnose_connection
+from medmost.systems.http.transport import LARGEST_BODY, HttpRequest, HttpResponse, NoResponse
 from medmost.systems.signing.certificates import read_authorities
 
-_TOO_LARGE = Obstacle(
+_TOO_LARGE = ConnectionProblem(
     "MM-SYS-LOST",
     f"ответ больше {LARGEST_BODY >> 20} МБ не читается: уменьшите page_size этой системы",
     f"the response is larger than {LARGEST_BODY >> 20} MB: reduce page_size for this system",
@@ -21,7 +21,7 @@ _TOO_LARGE = Obstacle(
 )
 
 
-class Way(msgspec.Struct, frozen=True):
+class ConnectionOptions(msgspec.Struct, frozen=True):
     """The proxy and TLS options for connecting to a system."""
 
     proxy: str | None = None  # the proxy URL without credentials
@@ -29,7 +29,7 @@ class Way(msgspec.Struct, frozen=True):
     trust: ssl.SSLContext | None = None
 
 
-def way_of(proxy: str, password: str, ca: str) -> Way:
+def connection_options(proxy: str, password: str, ca: str) -> ConnectionOptions:
     """Build the connection options from the settings. Empty strings mean that an option is not set.
 
     Raises:
@@ -43,7 +43,7 @@ def way_of(proxy: str, password: str, ca: str) -> Way:
     if ca:
         ssl_context = ssl.create_default_context()
         ssl_context.load_verify_locations(cadata=read_authorities(ca))
-    return Way(str(url.with_user(None)) if proxy else None, headers, ssl_context)
+    return ConnectionOptions(str(url.with_user(None)) if proxy else None, headers, ssl_context)
 
 
 class AiohttpTransport:
@@ -52,11 +52,11 @@ class AiohttpTransport:
     It does not follow redirects, read proxy environment variables, store cookies or retry requests.
     """
 
-    def __init__(self, *, connections: int, connect: float, way: Way | None = None) -> None:
+    def __init__(self, *, connections: int, connect: float, way: ConnectionOptions | None = None) -> None:
         """Initialize the transport. `way` specifies the proxy and any additional trusted CAs."""
         self._connections = connections
         self._connect_timeout = connect
-        self._options = way or Way()
+        self._options = way or ConnectionOptions()
         self._session: aiohttp.ClientSession | None = None
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
@@ -81,9 +81,11 @@ class AiohttpTransport:
             aiohttp.ConnectionTimeoutError,
             aiohttp.ClientHttpProxyError,
         ) as error:
-            raise NoAnswer(type(error).__name__, arrived=False, obstacle=obstacle(error)) from None
+            raise NoResponse(
+                type(error).__name__, arrived=False, obstacle=diagnose_connection(error)
+            ) from None
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            raise NoAnswer(type(error).__name__, arrived=True) from None
+            raise NoResponse(type(error).__name__, arrived=True) from None
 
     async def close(self) -> None:
         if self._session is not None:
@@ -114,6 +116,6 @@ async def _read_body(response: aiohttp.ClientResponse) -> bytes:
         size += len(chunk)
         if size > LARGEST_BODY:
             response.close()
-            raise NoAnswer("body too large", arrived=True, obstacle=_TOO_LARGE)
+            raise NoResponse("body too large", arrived=True, obstacle=_TOO_LARGE)
         chunks.append(chunk)
     return b"".join(chunks)

@@ -20,20 +20,20 @@ from medmost.domain.rate_limits import Breaker
 from medmost.domain.record import Side
 from medmost.systems import error_mapping
 from medmost.systems.clock import Clock
-from medmost.systems.error_mapping import Complaint
-from medmost.systems.http.limits import LAST_MOMENT, CallLimits, Operation
-from medmost.systems.http.tokens import TokenKeeper
-from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer, Transport
+from medmost.systems.error_mapping import RemoteError
+from medmost.systems.http.limits import TASK_DEADLINE, CallLimits, Operation
+from medmost.systems.http.tokens import TokenManager
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, Transport
 
 _log = logging.getLogger("medmost.systems")
 
-FORM = "application/x-www-form-urlencoded"
-SESSION = f"session-{secrets.token_hex(16)}"
+FORM_CONTENT_TYPE = "application/x-www-form-urlencoded"
+TOKEN_PLACEHOLDER = f"session-{secrets.token_hex(16)}"
 """A placeholder for the access token in a request. It is random, so record data cannot collide with it."""
-ENVIRONMENT = "X-Environment"
+ENVIRONMENT_HEADER = "X-Environment"
 """The response header that identifies a system's environment. Real systems may omit it."""
 
-Complain = Callable[[int, Any], Complaint]
+ErrorParser = Callable[[int, Any], RemoteError]
 """A system's error parser. It receives the status and the decoded body (None if it is not JSON)."""
 
 
@@ -61,7 +61,7 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
         return self.operation in ("read", "orders") and "{id}" in self.route
 
 
-class Answer(msgspec.Struct, frozen=True):
+class SystemResponse(msgspec.Struct, frozen=True):
     """A response from a system."""
 
     side: Side
@@ -73,7 +73,7 @@ class Answer(msgspec.Struct, frozen=True):
         """Return the body as a JSON object. Raise `Transient` (MM-SYS-PAGE) if it is anything else."""
         data = self.object_or_list()
         if not isinstance(data, dict):
-            raise error_mapping.page_error(
+            raise error_mapping.invalid_response_error(
                 self.side, "the response contains malformed JSON", "ответ повреждён"
             )
         return data
@@ -82,7 +82,7 @@ class Answer(msgspec.Struct, frozen=True):
         """Return the body as a JSON object or array. Raise `Transient` (MM-SYS-PAGE) otherwise."""
         data = _decode_json(self.json())
         if not isinstance(data, dict | list):
-            raise error_mapping.page_error(
+            raise error_mapping.invalid_response_error(
                 self.side, "the response contains malformed JSON", "ответ повреждён"
             )
         return data
@@ -96,11 +96,13 @@ class Answer(msgspec.Struct, frozen=True):
         if media_type not in ("application/json", "text/json", "text/plain", "") and not media_type.endswith(
             "+json"
         ):
-            raise error_mapping.page_error(self.side, "the response is not JSON", "ответ не в формате JSON")
+            raise error_mapping.invalid_response_error(
+                self.side, "the response is not JSON", "ответ не в формате JSON"
+            )
         return self.body.removeprefix(codecs.BOM_UTF8)
 
 
-class AnswerRules(Protocol):
+class ResponseRules(Protocol):
     """Rules for detecting errors in responses with a success status. `body` is None if it is not JSON."""
 
     def failed(self, body: Any) -> bool:
@@ -112,7 +114,7 @@ class AnswerRules(Protocol):
         ...
 
 
-class Http:
+class HttpClient:
     """An HTTP client for one system. It implements the behavior that all adapters share."""
 
     def __init__(
@@ -122,10 +124,10 @@ class Http:
         transport: Transport,
         gate: CallLimits,
         clock: Clock,
-        complain: Complain,
+        complain: ErrorParser,
         headers: Mapping[str, str] | None = None,
         environment: str | None = None,
-        answers: AnswerRules | None = None,
+        answers: ResponseRules | None = None,
     ) -> None:
         """Initialize the client.
 
@@ -145,7 +147,7 @@ class Http:
         self._parse_error = complain
         self._response_rules = answers
         self.set_headers(headers or {})
-        self._tokens: TokenKeeper | None = None
+        self._tokens: TokenManager | None = None
         self._token_header: str | None = None
         self._uses_token_placeholder = False
 
@@ -153,30 +155,32 @@ class Http:
         """Set the headers that are sent with every request."""
         self._headers = {"Accept": "application/json", "User-Agent": "medmost", **headers}
 
-    def authorise(self, tokens: TokenKeeper, header: str | None = None, *, placed: bool = False) -> None:
+    def set_token_source(
+        self, tokens: TokenManager, header: str | None = None, *, placed: bool = False
+    ) -> None:
         """Authenticate all further requests with `tokens`, except those of the "auth" operation.
 
         Args:
             header: The header that contains the raw token. By default, it is sent as a bearer token in
                 `Authorization`.
-            placed: If true, the token replaces the `SESSION` placeholder in each request instead.
+            placed: If true, the token replaces the `TOKEN_PLACEHOLDER` placeholder in each request instead.
         """
         self._tokens, self._token_header, self._uses_token_placeholder = tokens, header, placed
 
-    def own_path(self, address: str) -> str | None:
+    def relative_path(self, address: str) -> str | None:
         """Return `address` relative to the base URL, or None if it is not under the base URL."""
         absolute = urljoin(self._base + "/", address)
         relative = absolute.removeprefix(self._base)
         return relative if relative != absolute and relative[:1] in ("", "/", "?") else None
 
-    async def call(self, call: Call) -> Answer:
+    async def call(self, call: Call) -> SystemResponse:
         """Send a request and return the response if its status is in `call.ok`.
 
         If the token is rejected, it is renewed and the request is retried once. This is safe because status
         401 means that the request had no effect. All other failures raise `Transient`, `Stale`, `Refused` or
         `Fatal`.
         """
-        if call.until > (task_deadline := LAST_MOMENT.get()):
+        if call.until > (task_deadline := TASK_DEADLINE.get()):
             call = msgspec.structs.replace(call, until=task_deadline)
         if call.operation == "auth" or self._tokens is None:
             return self.judged(call, await self._send(call, None))
@@ -187,7 +191,7 @@ class Http:
             response = await self._send(call, new_token)
         return self.judged(call, response)
 
-    def _is_session_expired(self, response: Answer) -> bool:
+    def _is_session_expired(self, response: SystemResponse) -> bool:
         return self._response_rules is not None and self._response_rules.session_over(
             response.status, _decode_json(response.body)
         )
@@ -197,7 +201,7 @@ class Http:
             async with asyncio.timeout(max(until - self.clock.monotonic(), 0.05)):
                 return await token_request
         except TimeoutError:
-            raise error_mapping.crowded(self.side) from None
+            raise error_mapping.local_limit_error(self.side) from None
         except Transient as error:
             error.arrived = False  # the token request may have arrived, but the actual request was not sent
             raise
@@ -205,40 +209,42 @@ class Http:
     async def close(self) -> None:
         await self._transport.close()
 
-    async def _send(self, call: Call, token: str | None) -> Answer:
+    async def _send(self, call: Call, token: str | None) -> SystemResponse:
         breaker = await self.gate.enter(call.operation, call.until)
         try:
             started = self.clock.monotonic()
             # If this process was suspended while waiting, another process may have taken over the work.
             if started >= call.until:
                 breaker.forget()
-                raise error_mapping.crowded(self.side)
+                raise error_mapping.local_limit_error(self.side)
             try:
                 response = await self._transport(self._build_request(call, token, call.until - started))
-            except NoAnswer as error:
+            except NoResponse as error:
                 self._record_result(call, breaker, started, None)
                 if error.obstacle is not None:
                     raise error.obstacle.error(self.side) from None
-                raise (error_mapping.lost if error.arrived else error_mapping.unreachable)(
-                    self.side, str(error)
-                ) from None
+                raise (
+                    error_mapping.lost_response_error if error.arrived else error_mapping.unreachable_error
+                )(self.side, str(error)) from None
             except BaseException:
                 breaker.forget()
                 raise
             self._record_result(call, breaker, started, response)
             self._check_environment(response)
-            return Answer(self.side, response.status, response.headers, response.body)
+            return SystemResponse(self.side, response.status, response.headers, response.body)
         finally:
             self.gate.leave()
 
     def _build_request(self, call: Call, token: str | None, timeout: float) -> HttpRequest:
         headers, path, body = {**self._headers, **call.headers}, call.path, call.body
         if self._uses_token_placeholder:
-            headers = {name: value.replace(SESSION, token or "") for name, value in headers.items()}
-            path = path.replace(SESSION, quote(token or "", safe=""))
-            is_form = call.content_type == FORM
-            escaped_token = quote(token or "", safe="").encode() if is_form else encoded(token or "")[1:-1]
-            body = None if body is None else body.replace(SESSION.encode(), escaped_token)
+            headers = {name: value.replace(TOKEN_PLACEHOLDER, token or "") for name, value in headers.items()}
+            path = path.replace(TOKEN_PLACEHOLDER, quote(token or "", safe=""))
+            is_form = call.content_type == FORM_CONTENT_TYPE
+            escaped_token = (
+                quote(token or "", safe="").encode() if is_form else encode_json(token or "")[1:-1]
+            )
+            body = None if body is None else body.replace(TOKEN_PLACEHOLDER.encode(), escaped_token)
         elif token is not None and self._token_header is not None:
             headers[self._token_header] = token
         elif token is not None:
@@ -283,35 +289,37 @@ class Http:
 
     def _check_environment(self, response: HttpResponse) -> None:
         """Raise `Fatal` if the system's environment is not the configured one (rule: same-environment)."""
-        reported = response.headers.get(ENVIRONMENT)
+        reported = response.headers.get(ENVIRONMENT_HEADER)
         if reported is not None:
             self.environment = reported
             if self._expected_environment is not None and reported != self._expected_environment:
-                raise error_mapping.elsewhere(self.side, reported[:20], self._expected_environment)
+                raise error_mapping.wrong_environment_error(
+                    self.side, reported[:20], self._expected_environment
+                )
 
-    def judged(self, call: Call, response: Answer) -> Answer:
+    def judged(self, call: Call, response: SystemResponse) -> SystemResponse:
         """Return the response if the caller can handle it. Otherwise, raise the corresponding error."""
         failed = self._response_rules is not None and self._response_rules.failed(_decode_json(response.body))
         if response.status in call.ok and not failed:
             return response
         raise self._error_for(call, response)
 
-    def _error_for(self, call: Call, response: Answer) -> MedmostError:
+    def _error_for(self, call: Call, response: SystemResponse) -> MedmostError:
         headers = response.headers
         now, date = self.clock.now(), headers.get("Date")
         wait = error_mapping.retry_after(headers.get("Retry-After"), now, date)
         if wait is None and response.status == 429:
             reset = headers.get("X-RateLimit-Reset") or headers.get("RateLimit-Reset")
-            wait = error_mapping.until_reset(reset, now, date)
+            wait = error_mapping.seconds_until_reset(reset, now, date)
         body, status = _decode_json(response.body), response.status
         complaint = self._parse_error(status, body)
         if status in call.ok:  # the status indicates success, but the body reports an error
             status = 401 if self._is_session_expired(response) else 400
         if call.operation == "auth" and status in (400, 401, 403):
-            return error_mapping.credentials_refused(self.side, complaint)
-        error = error_mapping.failure(self.side, status, complaint, wait)
+            return error_mapping.credentials_error(self.side, complaint)
+        error = error_mapping.error_for_status(self.side, status, complaint, wait)
         if response.status == 429 and isinstance(error, Transient):
-            self.gate.put_off(call.operation, wait)
+            self.gate.back_off(call.operation, wait)
         return error
 
 
@@ -320,7 +328,7 @@ def _quote_path(path: str) -> str:
     return path if path.isascii() and " " not in path else quote(path, safe=punctuation)
 
 
-def encoded(value: Any) -> bytes:
+def encode_json(value: Any) -> bytes:
     """Serialize a value as a JSON request body."""
     return orjson.dumps(value)
 

@@ -11,7 +11,7 @@ T = TypeVar("T")
 
 
 @contextmanager
-def holding(variable: ContextVar[T], value: T) -> Iterator[None]:
+def set_temporarily(variable: ContextVar[T], value: T) -> Iterator[None]:
     """Set a context variable for the duration of the block."""
     previous = variable.get()
     variable.set(value)

@@ -20,8 +20,8 @@ from medmost.domain.rate_limits import (
 )
 from medmost.domain.record import Side
 from medmost.systems.clock import Clock
-from medmost.systems.error_mapping import crowded, limited, paused
-from medmost.systems.http.context_vars import holding
+from medmost.systems.error_mapping import breaker_open_error, local_limit_error, rate_limit_error
+from medmost.systems.http.context_vars import set_temporarily
 
 Operation = Literal["read", "write", "auth", "orders"]
 """Classes of requests that fail independently. A token or write outage must not block reads."""
@@ -31,21 +31,21 @@ PURPOSE: ContextVar[Purpose] = ContextVar("purpose", default="sync")
 
 There is only one retry layer: deliveries are retried, but individual requests are not.
 """
-LAST_MOMENT: ContextVar[float] = ContextVar("last_moment", default=math.inf)
+TASK_DEADLINE: ContextVar[float] = ContextVar("last_moment", default=math.inf)
 """The deadline for the current task's requests on the monotonic clock. After it, the result is not needed."""
-BARE_LIMIT_CAP = 60.0
+MAX_BACKOFF_SECONDS = 60.0
 """The maximum backoff in seconds after status 429 without a Retry-After header."""
 OPERATIONS: tuple[Operation, ...] = ("read", "write", "auth", "orders")
 
 
-def calling_for(purpose: Purpose) -> AbstractContextManager[None]:
+def request_purpose(purpose: Purpose) -> AbstractContextManager[None]:
     """Set the purpose of the current task's requests for the duration of the block."""
-    return holding(PURPOSE, purpose)
+    return set_temporarily(PURPOSE, purpose)
 
 
-def ending_by(deadline: float) -> AbstractContextManager[None]:
+def request_deadline(deadline: float) -> AbstractContextManager[None]:
     """Set a monotonic deadline for the current task's requests. No request is sent after the deadline."""
-    return holding(LAST_MOMENT, deadline)
+    return set_temporarily(TASK_DEADLINE, deadline)
 
 
 class CallLimits:
@@ -94,9 +94,9 @@ class CallLimits:
         now = self._clock.monotonic()
         breaker = self._breakers[operation]
         if PURPOSE.get() == "retry" and not self.traffic.may_retry(now):
-            raise crowded(self._side)
+            raise local_limit_error(self._side)
         if not breaker.allow(now):
-            raise paused(self._side, breaker.pause_left(now))
+            raise breaker_open_error(self._side, breaker.pause_left(now))
         try:
             await self.room(operation, until)
             await self._acquire_slot(until)
@@ -122,7 +122,7 @@ class CallLimits:
         window = self._operation_window(operation)
         while window is not None and (wait := window.wait(now := self._clock.monotonic())) > 0:
             if now + wait >= until:
-                raise crowded(self._side)
+                raise local_limit_error(self._side)
             await self._clock.sleep(wait)
 
     def _operation_window(self, operation: Operation) -> CallWindow | None:
@@ -141,7 +141,7 @@ class CallLimits:
         """Raise `Transient` if this operation is backing off after status 429."""
         now = self._clock.monotonic()
         if (wait := self._backoff_until.get(operation, now) - now) > 0:
-            raise limited(self._side, wait)
+            raise rate_limit_error(self._side, wait)
 
     def recovered(self) -> None:
         """Let all circuit breakers probe immediately, because one operation has recovered."""
@@ -161,14 +161,14 @@ class CallLimits:
         calls, failures, _ = self.traffic.last_minute(self._clock.monotonic())
         return calls >= Traffic.LEAST and failures > 0.05 * calls
 
-    def put_off(self, operation: Operation, seconds: float | None) -> None:
+    def back_off(self, operation: Operation, seconds: float | None) -> None:
         """Suspend all requests of this operation after status 429, so that they are not rejected too.
 
         If the system did not specify a delay, the delay doubles with each rejection.
         """
         if seconds is None:
             seconds = self._backoff_seconds[operation] = min(
-                2 * self._backoff_seconds.get(operation, 0.5), BARE_LIMIT_CAP
+                2 * self._backoff_seconds.get(operation, 0.5), MAX_BACKOFF_SECONDS
             )
         until = self._clock.monotonic() + seconds
         # Responses can arrive out of order, so never shorten the delay.
@@ -181,7 +181,7 @@ class CallLimits:
     def calls_per_minute(self) -> int:
         return self._calls.calls(self._clock.monotonic())
 
-    def repeats_per_minute(self) -> int:
+    def count_recent_retries(self) -> int:
         return self.traffic.last_minute(self._clock.monotonic())[2]
 
     def state(self) -> BreakerState:
@@ -212,7 +212,7 @@ class CallLimits:
             async with asyncio.timeout(max(until - self._clock.monotonic(), 0.0)):
                 await semaphore.acquire()
         except TimeoutError:
-            raise crowded(self._side) from None
+            raise local_limit_error(self._side) from None
 
     async def _wait_for_rate_limit(self, operation: Operation, until: float) -> None:
         """Wait until the rate limits allow the request, and then count it against them."""
@@ -224,7 +224,7 @@ class CallLimits:
             if wait <= 0:
                 break
             if now + wait >= until:
-                raise crowded(self._side)
+                raise local_limit_error(self._side)
             await self._clock.sleep(wait)
         self._calls.take(purpose, now)
         if window is not None:

@@ -17,7 +17,7 @@ _NO_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "HTTP_REQUEST", "PACK
 _PROXY_AUTH_REQUIRED = 407
 
 
-class Obstacle(msgspec.Struct, frozen=True):
+class ConnectionProblem(msgspec.Struct, frozen=True):
     """The cause of a connection failure and how to fix it.
 
     `arrived` is true if the request may have reached the system.
@@ -34,7 +34,7 @@ class Obstacle(msgspec.Struct, frozen=True):
         return Transient(self.code, ru, en, arrived=self.arrived)
 
 
-def obstacle(error: BaseException, address: str = "base_url") -> Obstacle | None:
+def diagnose_connection(error: BaseException, address: str = "base_url") -> ConnectionProblem | None:
     """Diagnose an aiohttp exception. Return None if the server is simply not responding.
 
     `address` is the name of the setting that contains the system's URL.
@@ -43,12 +43,12 @@ def obstacle(error: BaseException, address: str = "base_url") -> Obstacle | None
         if error.status == _PROXY_AUTH_REQUIRED:
             ru = "прокси не принимает имя или пароль: проверьте proxy и proxy_password"
             en = "the proxy rejected the username or password: check proxy and proxy_password"
-            return Obstacle("MM-SYS-PROXY", ru, en)
+            return ConnectionProblem("MM-SYS-PROXY", ru, en)
         ru = f"прокси не соединяет с этим адресом (код {error.status}): пусть его откроют для medmost"
         en = f"the proxy cannot connect to this address (status {error.status}): allow it for medmost"
-        return Obstacle("MM-SYS-PROXY", ru, en)
+        return ConnectionProblem("MM-SYS-PROXY", ru, en)
     if isinstance(error, aiohttp.ClientProxyConnectionError):
-        return Obstacle(
+        return ConnectionProblem(
             "MM-SYS-PROXY", "прокси не отвечает: проверьте proxy", "the proxy is not responding: check proxy"
         )
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
@@ -58,7 +58,7 @@ def obstacle(error: BaseException, address: str = "base_url") -> Obstacle | None
     return None
 
 
-def _diagnose_certificate(error: Exception, address: str) -> Obstacle:
+def _diagnose_certificate(error: Exception, address: str) -> ConnectionProblem:
     verify_code = getattr(error, "verify_code", 0)
     if verify_code in _HOSTNAME_MISMATCH:
         ru = (
@@ -87,14 +87,16 @@ def _diagnose_certificate(error: Exception, address: str) -> Obstacle:
             "this machine does not trust the issuer of the server's certificate: "
             "set ca to the issuer's certificate"
         )
-    return Obstacle("MM-SYS-CERTIFICATE", ru, en)
+    return ConnectionProblem("MM-SYS-CERTIFICATE", ru, en)
 
 
-def _diagnose_handshake(error: OSError, address: str) -> Obstacle:
+def _diagnose_handshake(error: OSError, address: str) -> ConnectionProblem:
     reason = (error.reason if isinstance(error, ssl.SSLError) else None) or type(error).__name__
     if reason in _NO_TLS:
         ru = f"на этом порту отвечают не по https: проверьте порт в {address}"
-        return Obstacle("MM-SYS-HTTPS", ru, f"this port does not support https: check the port in {address}")
+        return ConnectionProblem(
+            "MM-SYS-HTTPS", ru, f"this port does not support https: check the port in {address}"
+        )
     ru = (
         f"шифрование не согласовано ({reason}): если сервер требует TLS по ГОСТ, "
         "подключайтесь через шлюз с ним"
@@ -103,4 +105,4 @@ def _diagnose_handshake(error: OSError, address: str) -> Obstacle:
         f"TLS handshake failed ({reason}): if the server requires GOST TLS, "
         "connect through a gateway that supports it"
     )
-    return Obstacle("MM-SYS-HTTPS", ru, en)
+    return ConnectionProblem("MM-SYS-HTTPS", ru, en)

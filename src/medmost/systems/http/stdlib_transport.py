@@ -15,10 +15,10 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from medmost.systems.http.transport import LARGEST_BODY, HttpRequest, HttpResponse, NoAnswer, Transport
+from medmost.systems.http.transport import LARGEST_BODY, HttpRequest, HttpResponse, NoResponse, Transport
 
 
-class QuickTransport:
+class StdlibTransport:
     """A transport that uses a new thread and connection for each request. It does not support proxies.
 
     A failed request is retried with the transport from `create_fallback`, which can diagnose the failure. Use
@@ -55,7 +55,7 @@ class QuickTransport:
             async with asyncio.timeout(request.timeout):
                 return await asyncio.to_thread(_send_blocking, connection, request)
         except TimeoutError as error:  # the fallback transport could not add any details
-            raise NoAnswer(type(error).__name__, arrived=connection.sock is not None) from None
+            raise NoResponse(type(error).__name__, arrived=connection.sock is not None) from None
         finally:
             if connection.sock is not None:
                 with suppress(OSError):

@@ -54,11 +54,11 @@ class _CachedToken(msgspec.Struct):
     since: float  # monotonic
 
 
-TURN_SECONDS = 0.2
+LEASE_POLL_SECONDS = 0.2
 """The interval between checks for a token that another process has renewed."""
 
 
-def margin(life: float) -> float:
+def renewal_margin(life: float) -> float:
     """Return how many seconds before its expiry a token is renewed.
 
     This is a fifth of the lifetime or one minute, whichever is longer, but at most half of the lifetime.
@@ -66,7 +66,7 @@ def margin(life: float) -> float:
     return max(0.2 * life, min(60.0, 0.5 * life))
 
 
-class TokenKeeper:
+class TokenManager:
     """A cache that holds and renews one system's access token.
 
     The token's age is measured on the local monotonic clock, so neither wall clock affects it. Only a token
@@ -101,7 +101,7 @@ class TokenKeeper:
         cached = self._cached
         return (
             cached.value
-            if cached is not None and self._remaining_seconds(cached) > margin(cached.life)
+            if cached is not None and self._remaining_seconds(cached) > renewal_margin(cached.life)
             else None
         )
 
@@ -145,7 +145,7 @@ class TokenKeeper:
         if (
             cached is not None
             and cached is not previous
-            and self._remaining_seconds(cached) > margin(cached.life)
+            and self._remaining_seconds(cached) > renewal_margin(cached.life)
         ):
             return cached.value  # another task renewed the token while this one waited for the lock
         try:
@@ -163,7 +163,7 @@ class TokenKeeper:
         while not await self._lease.leads():
             if (shared_token := await self._adopt_stored_token()) is not None:
                 return shared_token
-            await self._clock.sleep(TURN_SECONDS)
+            await self._clock.sleep(LEASE_POLL_SECONDS)
         try:
             return await self._adopt_stored_token() or await self._fetch_token()
         finally:
@@ -176,7 +176,7 @@ class TokenKeeper:
         if (
             stored is None
             or stored.value in known_tokens
-            or self._remaining_seconds(stored) <= margin(stored.life)
+            or self._remaining_seconds(stored) <= renewal_margin(stored.life)
         ):
             return None
         self._cached = stored

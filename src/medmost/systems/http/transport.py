@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Protocol
 import msgspec
 
 if TYPE_CHECKING:  # this module imports aiohttp, which short commands avoid
-    from medmost.systems.http.network_errors import Obstacle
+    from medmost.systems.http.network_errors import ConnectionProblem
 
 LARGEST_BODY = 32 * 1024 * 1024
 """The maximum response size in bytes. A page of 1,000 records is smaller than 5 MB."""
@@ -32,13 +32,13 @@ class HttpResponse(msgspec.Struct, frozen=True):
     body: bytes
 
 
-class NoAnswer(Exception):
+class NoResponse(Exception):
     """No complete response was received. The message never contains request or response data.
 
     `arrived` is False only if no connection was established. `obstacle` is the diagnosed cause, if known.
     """
 
-    def __init__(self, cause: str, *, arrived: bool, obstacle: Obstacle | None = None) -> None:
+    def __init__(self, cause: str, *, arrived: bool, obstacle: ConnectionProblem | None = None) -> None:
         super().__init__(cause)
         self.arrived = arrived
         self.obstacle = obstacle
@@ -46,7 +46,7 @@ class NoAnswer(Exception):
 
 class Transport(Protocol):
     async def __call__(self, request: HttpRequest) -> HttpResponse:
-        """Send the request and return the response. The only exception raised is `NoAnswer`."""
+        """Send the request and return the response. The only exception raised is `NoResponse`."""
         ...
 
     async def close(self) -> None: ...

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, pkcs7
 
 from medmost.domain.errors import Fatal
 
-UNREADABLE: Final = (ValueError, UnsupportedAlgorithm, x509.InvalidVersion)
+CERTIFICATE_ERRORS: Final = (ValueError, UnsupportedAlgorithm, x509.InvalidVersion)
 """The exceptions that `cryptography` raises for an invalid or unsupported certificate."""
 _READERS: tuple[Callable[[bytes], Sequence[x509.Certificate]], ...] = (
     x509.load_pem_x509_certificates,
@@ -37,13 +37,13 @@ def read_certificate(setting: str) -> x509.Certificate:
     """
     data, source = _read_source(setting)
     if b"PRIVATE KEY-----" in data and b"BEGIN CERTIFICATE" not in data:
-        raise unusable(
+        raise signer_error(
             f"{source[0]}: здесь ключ, а нужен сертификат; не переставлены ли key и certificate?",
             f"{source[1]}: expected a certificate but found a key; are key and certificate swapped?",
         )
     if certificates := _parse_certificates(data):
         return _leaf_certificate(certificates)
-    raise unusable(
+    raise signer_error(
         f"{source[0]}: здесь нет сертификата; нужен PEM (-----BEGIN CERTIFICATE-----), .cer или .p7b",
         f"{source[1]}: no certificate found; expected PEM (-----BEGIN CERTIFICATE-----), .cer or .p7b",
     )
@@ -72,13 +72,13 @@ def read_key(setting: str) -> bytes:
     """
     data, source = _read_source(setting)
     if b"PRIVATE KEY-----" not in data and b"-----BEGIN" in data:
-        raise unusable(
+        raise signer_error(
             f"{source[0]}: здесь не ключ; нужен закрытый ключ; не переставлены ли key и certificate?",
             f"{source[1]}: expected a private key but found other PEM data; are key and certificate swapped?",
         )
     armored = data if b"-----BEGIN" in data else _key_to_pem(data) or _key_to_pem(_from_base64(data))
     if armored is None:
-        raise unusable(
+        raise signer_error(
             f"{source[0]}: здесь нет закрытого ключа; нужен PEM (-----BEGIN PRIVATE KEY-----) "
             "или PKCS #8; ключ "
             'из контейнера КриптоПро, PFX или токена остаётся там: укажите signer = "command"',
@@ -87,14 +87,14 @@ def read_key(setting: str) -> bytes:
             'CryptoPro container, a PFX file or a token, set signer = "command"',
         )
     if b"ENCRYPTED" in armored:
-        raise unusable(
+        raise signer_error(
             f"{source[0]}: ключ закрыт паролем; снимите его: openssl pkey -in ФАЙЛ -out НОВЫЙ",
             f"{source[1]}: the key is password-protected; decrypt it: openssl pkey -in FILE -out NEW",
         )
     return armored
 
 
-def unusable(ru: str, en: str) -> Fatal:
+def signer_error(ru: str, en: str) -> Fatal:
     return Fatal("MM-SYS-SIGNER", f"Электронная подпись: {ru}", f"Electronic signature: {en}")
 
 
@@ -106,7 +106,7 @@ def _read_source(setting: str) -> tuple[bytes, tuple[str, str]]:
         data = Path(setting).read_bytes()
     except OSError as error:
         reason = error.strerror or type(error).__name__
-        raise unusable(
+        raise signer_error(
             f"файл {setting} не читается ({reason})", f"the file {setting} cannot be read ({reason})"
         ) from None
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
@@ -129,7 +129,7 @@ def _parse_certificates(data: bytes) -> Sequence[x509.Certificate]:
             try:
                 if certificates := read(candidate):
                     return certificates
-            except UNREADABLE:
+            except CERTIFICATE_ERRORS:
                 continue
     return ()
 

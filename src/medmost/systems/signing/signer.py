@@ -25,7 +25,7 @@ from cryptography.hazmat.primitives.serialization import pkcs7
 from medmost.domain.errors import Transient
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing import gost
-from medmost.systems.signing.certificates import read_certificate, read_key, unusable
+from medmost.systems.signing.certificates import read_certificate, read_key, signer_error
 
 PATIENCE = 30.0
 """The timeout for a signing program, in seconds. A token with a PIN pad or a network HSM can be slow."""
@@ -145,9 +145,9 @@ class Ecdsa(_BaseSigner):
         try:
             loaded = serialization.load_pem_private_key(read_key(key), password=None)
         except (ValueError, TypeError):
-            raise unusable("ключ подписи не читается", "the signing key cannot be read") from None
+            raise signer_error("ключ подписи не читается", "the signing key cannot be read") from None
         if not isinstance(loaded, EllipticCurvePrivateKey):
-            raise unusable("ключ подписи не ECDSA", "the signing key is not an ECDSA key")
+            raise signer_error("ключ подписи не ECDSA", "the signing key is not an ECDSA key")
         self._key = loaded
 
     async def sign_cms(self, data: bytes) -> bytes:
@@ -179,7 +179,7 @@ class ExternalCommand(_BaseSigner):
     def __init__(self, command: Sequence[str], certificate: str, raw: Sequence[str] = ()) -> None:
         super().__init__(certificate)
         if not command:
-            raise unusable("не указана команда подписи", "no signing command is configured")
+            raise signer_error("не указана команда подписи", "no signing command is configured")
         self._command, self._raw_command = tuple(command), tuple(raw)
 
     async def sign_cms(self, data: bytes) -> bytes:
@@ -187,13 +187,13 @@ class ExternalCommand(_BaseSigner):
 
     async def sign_raw(self, data: bytes) -> bytes:
         if not self._raw_command:
-            raise unusable(
+            raise signer_error(
                 "для входа граждан не задана raw_command", "raw_command is not set: citizens cannot log in"
             )
         return _check_raw_length(await _run(self._raw_command, data, ()))
 
 
-async def ask_doctor(command: Sequence[str], file: bytes, snils: str) -> bytes | None:
+async def request_doctor_signature(command: Sequence[str], file: bytes, snils: str) -> bytes | None:
     """Run the program that signs for doctors, and return the document's detached signature.
 
     The program receives the file on stdin and the doctor's СНИЛС as its last argument.
@@ -220,10 +220,10 @@ def make_signer(
         return Ecdsa(key, certificate)
     if kind == "command":
         return ExternalCommand(command, certificate, raw_command)
-    raise unusable("неизвестный способ подписи", "unknown signer type")
+    raise signer_error("неизвестный способ подписи", "unknown signer type")
 
 
-def signer_of(settings: GosuslugiSettings) -> Signer:
+def signer_from_settings(settings: GosuslugiSettings) -> Signer:
     """Create the organization's signer from the settings. Raise the same errors as `make_signer`."""
     return make_signer(
         settings.signer, settings.key, settings.certificate, settings.command, settings.raw_command
@@ -232,7 +232,7 @@ def signer_of(settings: GosuslugiSettings) -> Signer:
 
 def _check_raw_length(signature: bytes) -> bytes:
     if len(signature) != RAW_BYTES:
-        raise unusable(
+        raise signer_error(
             "подпись не той длины", f"the raw signature has {len(signature)} bytes instead of {RAW_BYTES}"
         )
     return signature
@@ -254,7 +254,7 @@ async def _run(
             pass_fds=descriptors,
         )
     except OSError as error:
-        raise unusable(
+        raise signer_error(
             "программа подписи не запускается", f"cannot start the signing program ({error.strerror})"
         ) from None
     try:
@@ -275,7 +275,7 @@ async def _run(
         return b""
     if process.returncode != 0 or not stdout:
         last_line = stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
-        raise unusable(
+        raise signer_error(
             "программа подписи отказала", f"the signing program failed: {''.join(last_line)[:200]}"
         )
     return stdout

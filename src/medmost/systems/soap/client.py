@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from medmost.domain.errors import Transient
 from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.systems import error_mapping
-from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer, Transport
-from medmost.systems.soap.envelope import CONTENT_TYPES, Message, NoEnvelope, read_message
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, Transport
+from medmost.systems.soap.envelope import CONTENT_TYPES, InvalidEnvelope, Message, read_message
 
 _ACCEPT = "text/xml, application/soap+xml, multipart/related"
 
@@ -41,7 +41,7 @@ class SoapClient:
         )
         try:
             return read_message(response.body, response.headers)
-        except NoEnvelope:
+        except InvalidEnvelope:
             raise not_soap_error(self._side, response.status) from None
 
     async def send(self, body: bytes, headers: Mapping[str, str]) -> HttpResponse:
@@ -55,10 +55,10 @@ class SoapClient:
         )
         try:
             return await self._transport(request)
-        except NoAnswer as error:
+        except NoResponse as error:
             if error.obstacle is not None:
                 raise error.obstacle.error(self._side) from None
-            raise (error_mapping.lost if error.arrived else error_mapping.unreachable)(
+            raise (error_mapping.lost_response_error if error.arrived else error_mapping.unreachable_error)(
                 self._side, str(error)
             ) from None
 

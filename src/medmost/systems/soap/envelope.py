@@ -38,15 +38,15 @@ CONTENT_TYPES: dict[Version, str] = {
     "1.2": "application/soap+xml; charset=utf-8",
 }
 ADDRESSING = "http://www.w3.org/2005/08/addressing"
-OURS = Path(__file__).parents[1] / "templates"
-GOOD_FOR = timedelta(minutes=10)
+BUILTIN_TEMPLATES_DIR = Path(__file__).parents[1] / "templates"
+MESSAGE_LIFETIME = timedelta(minutes=10)
 """The validity period of a signed message."""
 _XOP_INCLUDE = "{http://www.w3.org/2004/08/xop/include}Include"
 _DS = "{http://www.w3.org/2000/09/xmldsig#}"
 _ID = "{http://docs.oasis-open.org/wss/2004/01/oasis-200401-wss-wssecurity-utility-1.0.xsd}Id"
 
 
-class NoEnvelope(ValueError):
+class InvalidEnvelope(ValueError):
     """The input is not a SOAP message. The error text gives the reason and never quotes the input."""
 
 
@@ -98,21 +98,21 @@ def read_message(raw: bytes, headers: Mapping[str, str] | None = None) -> Messag
     try:
         payload = decode(raw, headers or {})
     except ValueError as error:
-        raise NoEnvelope(str(error)) from None
+        raise InvalidEnvelope(str(error)) from None
     try:
         root = etree.fromstring(payload.xml, parser)
     except (etree.XMLSyntaxError, ValueError):
-        raise NoEnvelope("the message is not well-formed XML") from None
+        raise InvalidEnvelope("the message is not well-formed XML") from None
     if root.getroottree().docinfo.internalDTD is not None:
-        raise NoEnvelope("document type declarations are not allowed")
+        raise InvalidEnvelope("document type declarations are not allowed")
     _inline_attachments(root, payload.attachments)
     for version, namespace in ENVELOPES.items():
         if root.tag == f"{{{namespace}}}Envelope":
             body = root.find(f"{{{namespace}}}Body")
             for element in () if body is None else body.iterchildren(etree.Element):
                 return Message(version, element)
-            raise NoEnvelope("the SOAP body is empty")
-    raise NoEnvelope("the message is not a SOAP envelope")
+            raise InvalidEnvelope("the SOAP body is empty")
+    raise InvalidEnvelope("the message is not a SOAP envelope")
 
 
 def _inline_attachments(root: etree._Element, attachments: Mapping[str, bytes]) -> None:
@@ -121,13 +121,13 @@ def _inline_attachments(root: etree._Element, attachments: Mapping[str, bytes]) 
     for include in root.findall(f".//{_XOP_INCLUDE}"):
         content = unused.pop(unquote(include.get("href", "").removeprefix("cid:")), None)
         if content is None:
-            raise NoEnvelope("the message refers to a missing attachment")
+            raise InvalidEnvelope("the message refers to a missing attachment")
         parent = include.getparent()
         parent.remove(include)
         parent.text = base64.b64encode(content).decode()
 
 
-def enveloped(body: str, version: Version = "1.1", relates_to: str = "") -> bytes:
+def build_envelope(body: str, version: Version = "1.1", relates_to: str = "") -> bytes:
     """Wrap an element in an unsigned envelope. `relates_to` is the MessageID of the request, if any."""
     header = (
         f'<a:RelatesTo xmlns:a="{ADDRESSING}">{Markup.escape(relates_to)}</a:RelatesTo>' if relates_to else ""
@@ -143,10 +143,10 @@ def fault(text: str, version: Version = "1.1") -> bytes:
     escaped = Markup.escape(text)
     if version == "1.2":
         code = "<s:Code><s:Value>s:Sender</s:Value></s:Code>"
-        return enveloped(
+        return build_envelope(
             f'<s:Fault>{code}<s:Reason><s:Text xml:lang="en">{escaped}</s:Text></s:Reason></s:Fault>', "1.2"
         )
-    return enveloped(
+    return build_envelope(
         f"<s:Fault><faultcode>s:Client</faultcode><faultstring>{escaped}</faultstring></s:Fault>"
     )
 
@@ -174,7 +174,7 @@ class IncomingCall(msgspec.Struct, frozen=True):
         return time.monotonic() >= self.since + share * (self.until - self.since)
 
 
-class Callers:
+class NetworkAllowlist:
     """An allowlist of networks that may call an endpoint. If it is empty, only localhost is allowed."""
 
     def __init__(self, networks: Sequence[str]) -> None:
@@ -189,7 +189,7 @@ class Callers:
         return any(mapped in network for network in self._networks if network.version == mapped.version)
 
 
-class HttpAnswer(msgspec.Struct, frozen=True):
+class SoapResponse(msgspec.Struct, frozen=True):
     status: int
     content_type: str
     body: bytes
@@ -208,7 +208,7 @@ class Templates:
     """The templates of outgoing messages. Files in the directory `own` override the built-in ones."""
 
     def __init__(self, own: Path | None = None) -> None:
-        loaders = [FileSystemLoader(folder) for folder in (own, OURS) if folder is not None]
+        loaders = [FileSystemLoader(folder) for folder in (own, BUILTIN_TEMPLATES_DIR) if folder is not None]
         self._environment = Environment(
             autoescape=True,
             undefined=StrictUndefined,
@@ -229,7 +229,7 @@ class Templates:
         types: str,
         operations: Sequence[tuple[str, str, str]],
         address: str,
-    ) -> HttpAnswer:
+    ) -> SoapResponse:
         """Return the WSDL of an endpoint.
 
         Args:
@@ -239,7 +239,7 @@ class Templates:
         wsdl = self.fill(
             "wsdl", service=service, namespace=namespace, types=types, operations=operations, address=address
         )
-        return HttpAnswer(200, CONTENT_TYPES["1.1"], str(wsdl).encode())
+        return SoapResponse(200, CONTENT_TYPES["1.1"], str(wsdl).encode())
 
 
 class Addressing(msgspec.Struct, frozen=True, kw_only=True):
@@ -253,7 +253,7 @@ class Addressing(msgspec.Struct, frozen=True, kw_only=True):
     relates_to: str = ""
 
 
-async def signed(
+async def build_signed_envelope(
     templates: Templates,
     body: Markup,
     addressing: Addressing,
@@ -274,7 +274,7 @@ async def signed(
         signature_algorithm=signer.xml_signature,
         digest_algorithm=signer.xml_digest,
         created=f"{at:%Y-%m-%dT%H:%M:%SZ}",
-        expires=f"{at + GOOD_FOR:%Y-%m-%dT%H:%M:%SZ}",
+        expires=f"{at + MESSAGE_LIFETIME:%Y-%m-%dT%H:%M:%SZ}",
     )
     root = etree.fromstring(text.encode(), etree.XMLParser(resolve_entities=False, no_network=True))
     signed_info = next(root.iter(f"{_DS}SignedInfo"))

@@ -30,7 +30,7 @@ _XMLDSIG: Final = "http://www.w3.org/2000/09/xmldsig#"
 _XMLDSIG_MORE: Final = "http://www.w3.org/2001/04/xmldsig-more#"
 _EXCLUSIVE: Final = "http://www.w3.org/2001/10/xml-exc-c14n#"
 _WSU: Final = "{http://docs.oasis-open.org/wss/2004/01/oasis-200401-wss-wssecurity-utility-1.0.xsd}"
-SKEW: Final = timedelta(minutes=5)
+MAX_CLOCK_SKEW: Final = timedelta(minutes=5)
 """The maximum allowed clock skew between the caller and this server."""
 
 DIGESTS: Final[dict[str, Callable[[bytes], bytes]]] = {
@@ -47,7 +47,7 @@ HASHES: Final[dict[str, hashes.HashAlgorithm]] = {
 GOST_SIGNATURES: Final = frozenset((f"{_XMLDSIG_MORE}{_GOST[0]}", f"{_CPXMLSEC}{_GOST[0]}"))
 
 
-class NotSigned(ValueError):
+class SignatureError(ValueError):
     """The message has no valid signature from a trusted caller. The error text gives the reason."""
 
 
@@ -62,15 +62,15 @@ def check_signature(message: Message, trusted: Sequence[bytes], now: datetime) -
     root = message.element.getroottree().getroot()
     signatures = list(root.iterfind(f"{{*}}Header/{{*}}Security/{{{_XMLDSIG}}}Signature"))
     if len(signatures) != 1:
-        raise NotSigned("the message must have exactly one signature")
+        raise SignatureError("the message must have exactly one signature")
     signed_info = signatures[0].find(f"{{{_XMLDSIG}}}SignedInfo")
     if signed_info is None:
-        raise NotSigned("the signature has no SignedInfo element")
+        raise SignatureError("the signature has no SignedInfo element")
     signed_elements = [
         _verify_reference(root, reference) for reference in signed_info.iterfind(f"{{{_XMLDSIG}}}Reference")
     ]
     if message.element.getparent() not in signed_elements:
-        raise NotSigned("the body is not signed")
+        raise SignatureError("the body is not signed")
     for element in signed_elements:
         if element.tag == f"{_WSU}Timestamp":
             _check_timestamp(element, now)
@@ -82,7 +82,7 @@ def check_signature(message: Message, trusted: Sequence[bytes], now: datetime) -
         _verify_signature(certificate, algorithm, data, value)
         for certificate in _candidate_certificates(root, trusted)
     ):
-        raise NotSigned("the message is not signed by a trusted certificate")
+        raise SignatureError("the message is not signed by a trusted certificate")
 
 
 def _candidate_certificates(root: etree._Element, trusted: Sequence[bytes]) -> list[bytes]:
@@ -101,22 +101,22 @@ def _verify_reference(root: etree._Element, reference: etree._Element) -> etree.
         node for node in root.iter(etree.Element) if uri == f"#{node.get(f'{_WSU}Id') or node.get('Id')}"
     ]
     if len(matches) != 1:  # duplicate IDs would allow a signature wrapping attack
-        raise NotSigned("a signed element is missing or duplicated")
+        raise SignatureError("a signed element is missing or duplicated")
     transforms = list(reference.iterfind(f"{{{_XMLDSIG}}}Transforms/{{{_XMLDSIG}}}Transform"))
     if len(transforms) != 1:
-        raise NotSigned("signed elements must be in exclusive canonical form")
+        raise SignatureError("signed elements must be in exclusive canonical form")
     method = reference.find(f"{{{_XMLDSIG}}}DigestMethod")
     digest = DIGESTS.get("" if method is None else method.get("Algorithm", ""))
     if digest is None:
-        raise NotSigned("unsupported digest algorithm")
+        raise SignatureError("unsupported digest algorithm")
     if digest(_canonical(matches[0], transforms[0])) != _decode_base64(text_of(reference, "DigestValue")):
-        raise NotSigned("the message has changed since it was signed")
+        raise SignatureError("the message has changed since it was signed")
     return matches[0]
 
 
 def _canonical(element: etree._Element, method: etree._Element | None) -> bytes:
     if method is None or method.get("Algorithm") != _EXCLUSIVE:
-        raise NotSigned("signed elements must be in exclusive canonical form")
+        raise SignatureError("signed elements must be in exclusive canonical form")
     inclusive = method.find(f"{{{_EXCLUSIVE}}}InclusiveNamespaces")
     prefixes = None if inclusive is None else inclusive.get("PrefixList", "").split()
     return bytes(
@@ -135,11 +135,11 @@ def _check_timestamp(timestamp: etree._Element, now: datetime) -> None:
         created, expires = (
             datetime.fromisoformat(text_of(timestamp, name)) for name in ("Created", "Expires")
         )
-        fresh = created - SKEW <= now <= expires + SKEW
+        fresh = created - MAX_CLOCK_SKEW <= now <= expires + MAX_CLOCK_SKEW
     except (ValueError, TypeError):
         fresh = False
     if not fresh:
-        raise NotSigned("the message has expired, or the sender's clock is wrong")
+        raise SignatureError("the message has expired, or the sender's clock is wrong")
 
 
 def _verify_signature(certificate: bytes, algorithm: str, data: bytes, value: bytes) -> bool:

@@ -17,8 +17,8 @@ from medmost.config import load_config, write_defaults
 from medmost.domain.errors import MedmostError
 from medmost.features.access import certificate_request
 from medmost.features.access.config_editor import Installation
-from medmost.features.access.questions import BY_KEY, checked, read_answers
-from medmost.features.access.service import fill, standing
+from medmost.features.access.questions import BY_KEY, read_answers, validate_answer
+from medmost.features.access.service import apply_answers, standing
 from medmost.systems.signing.signer import ECDSA_WARNING_RU
 from medmost_stand.credentials import ecdsa_pair
 from support.paths import ROOT
@@ -58,22 +58,22 @@ def test_invalid_answer_is_explained_without_its_value(
     tmp_path: Path, key: str, value: str, said: str
 ) -> None:
     with pytest.raises(MedmostError, match="MM-ACC-ANSWER") as raised:
-        checked(key, value, {}, tmp_path)
+        validate_answer(key, value, {}, tmp_path)
     assert said in raised.value.ru
     assert "tajemstvi" not in raised.value.ru + raised.value.en
 
 
 def test_secret_answers_come_from_files_and_environment(tmp_path: Path) -> None:
     (tmp_path / "key").write_text("kept elsewhere\n")
-    assert checked("emias.api_key", "file:key", {}, tmp_path) == "kept elsewhere"
-    assert checked("emias.api_key", "env:KEY", {"KEY": "from outside"}, tmp_path) == "from outside"
+    assert validate_answer("emias.api_key", "file:key", {}, tmp_path) == "kept elsewhere"
+    assert validate_answer("emias.api_key", "env:KEY", {"KEY": "from outside"}, tmp_path) == "from outside"
 
 
 def test_der_certificate_is_converted_to_pem(tmp_path: Path) -> None:
     pem = ecdsa_pair()[1]
     certificate = x509.load_pem_x509_certificate(pem.encode())
     (tmp_path / "centre.cer").write_bytes(certificate.public_bytes(Encoding.DER))
-    assert checked("gosuslugi.certificate", "file:centre.cer", {}, tmp_path).strip() == pem.strip()
+    assert validate_answer("gosuslugi.certificate", "file:centre.cer", {}, tmp_path).strip() == pem.strip()
 
 
 def test_answers_file_is_flattened_to_dotted_keys(tmp_path: Path) -> None:
@@ -95,7 +95,7 @@ def test_documented_answers_are_valid(tmp_path: Path, lang: str) -> None:
     answers = read_answers(file)
     assert len(answers) > 10
     for key, value in answers.items():
-        checked(key, value, {"REPRESENTATIVE": "Demo-670427"}, tmp_path)
+        validate_answer(key, value, {"REPRESENTATIVE": "Demo-670427"}, tmp_path)
 
 
 @given(st.text(string.printable + "«ё»", min_size=1, max_size=40))
@@ -124,7 +124,9 @@ def test_commented_out_setting_is_enabled(place: Installation) -> None:
 
 
 def test_fill_completes_all_local_steps(place: Installation) -> None:
-    progress = fill(place, ORGANIZATION | {"gosuslugi.signer": "ecdsa", "gosuslugi.client": "OUR_MIS"})
+    progress = apply_answers(
+        place, ORGANIZATION | {"gosuslugi.signer": "ecdsa", "gosuslugi.client": "OUR_MIS"}
+    )
     done = {step.code for step in progress.steps if step.done}
     assert done == {"ORGANIZATION", "KEY", "REQUEST", "GOSUSLUGI-SYSTEM", "WEBHOOKS"}
     assert [ru for ru, _ in progress.warnings] == [ECDSA_WARNING_RU]
@@ -142,11 +144,11 @@ def test_fill_completes_all_local_steps(place: Installation) -> None:
 
 
 def test_repeated_fill_preserves_the_key(place: Installation) -> None:
-    fill(place, ORGANIZATION | {"gosuslugi.signer": "ecdsa"})
+    apply_answers(place, ORGANIZATION | {"gosuslugi.signer": "ecdsa"})
     key, first = place.secret("gosuslugi.key.pem"), place.paper("gosuslugi.request.pem")
-    fill(place, {})
+    apply_answers(place, {})
     assert (place.secret("gosuslugi.key.pem"), place.paper("gosuslugi.request.pem")) == (key, first)
-    fill(place, {"gosuslugi.client": "OUR_MIS"})  # the request changes, but the key does not
+    apply_answers(place, {"gosuslugi.client": "OUR_MIS"})  # the request changes, but the key does not
     assert place.secret("gosuslugi.key.pem") == key
     assert place.paper("gosuslugi.request.pem") != first
 
@@ -173,21 +175,21 @@ def test_missing_gost_engine_falls_back_to_ecdsa_with_a_warning(
     place: Installation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", str(place.folder))  # hides openssl
-    progress = fill(place, ORGANIZATION)
+    progress = apply_answers(place, ORGANIZATION)
     assert [ru for ru, _ in progress.warnings] == [ECDSA_WARNING_RU]
     assert place.value("systems.toml", "gosuslugi", "signer") == "ecdsa"
     assert "REQUEST" in {step.code for step in progress.steps if step.done}
 
 
 def test_certificate_for_another_key_is_rejected(place: Installation) -> None:
-    fill(place, ORGANIZATION | {"gosuslugi.signer": "ecdsa"})
+    apply_answers(place, ORGANIZATION | {"gosuslugi.signer": "ecdsa"})
     with pytest.raises(MedmostError, match="MM-ACC-CERTIFICATE"):
-        fill(place, {"gosuslugi.certificate": ecdsa_pair()[1]})
+        apply_answers(place, {"gosuslugi.certificate": ecdsa_pair()[1]})
     assert place.secret("gosuslugi.cert.pem") == ""
 
 
 def test_external_signer_needs_no_local_key(place: Installation) -> None:
-    progress = fill(place, ORGANIZATION | {"gosuslugi.signer": "command"})
+    progress = apply_answers(place, ORGANIZATION | {"gosuslugi.signer": "command"})
     done = {step.code for step in progress.steps if step.done}
     assert {"KEY", "REQUEST"} <= done
     assert place.secret("gosuslugi.key.pem") == ""
@@ -197,7 +199,7 @@ def test_loopback_addresses_select_the_simulator_environment(place: Installation
     addresses = {"gosuslugi.base_url": "http://127.0.0.1:8801", "emias.base_url": "http://127.0.0.1:8802"}
     secrets = {"emias.client_id": "our", "emias.client_secret": "s", "emias.api_key": "k"}
     key = {"gosuslugi.api_key": "3c7e2a5e-0000-4000-8000-000000000001", "gosuslugi.client": "OUR"}
-    fill(place, ORGANIZATION | addresses | secrets | key | {"gosuslugi.signer": "ecdsa"})
+    apply_answers(place, ORGANIZATION | addresses | secrets | key | {"gosuslugi.signer": "ecdsa"})
     place.put_secret("gosuslugi.cert.pem", ecdsa_pair()[1])
     assert standing(place).ready
     config = load_config(place.folder, {})
@@ -208,6 +210,6 @@ def test_loopback_addresses_select_the_simulator_environment(place: Installation
 def test_data_controller_is_requested_but_optional(place: Installation) -> None:
     step = next(step for step in standing(place).steps if step.code == "OPERATOR")
     assert (step.done, step.required, step.asks) == (False, False, ("legal.operator",))
-    progress = fill(place, {"legal.operator": "ООО «Ромашка», Москва"})
+    progress = apply_answers(place, {"legal.operator": "ООО «Ромашка», Москва"})
     assert next(step.done for step in progress.steps if step.code == "OPERATOR")
     assert place.value("medmost.toml", "legal", "operator") == "ООО «Ромашка», Москва"

@@ -12,7 +12,7 @@ from medmost.domain.errors import Transient
 from medmost.features.stages import gate
 from medmost.store.controls import stages
 from medmost.systems.http.transport import HttpResponse
-from medmost.systems.soap.envelope import IncomingCall, enveloped
+from medmost.systems.soap.envelope import IncomingCall, build_envelope
 from support.fakes.fer_hub import ANNA, BORIS, Said, answering, at, at_gosuslugi, booking_town, record, visits
 from support.memory.app import Town
 
@@ -97,7 +97,7 @@ async def test_forwarded_booking_with_lost_response_is_not_rejected(tmp_path: Pa
         service.unreachable = service.arrived = True
         await set_stage(here, "observe")
         hub = answering(here, default_hub.line, forward=service)
-        call = IncomingCall({}, enveloped("<CreateAppointmentRequest/>"), "127.0.0.1", Event())
+        call = IncomingCall({}, build_envelope("<CreateAppointmentRequest/>"), "127.0.0.1", Event())
         response = await hub.door(call)
         assert (response.status, response.body) == (504, b"")
 
@@ -127,13 +127,13 @@ class RespondingService(ExistingService):
             b"CancelAppointment": "<Status_Code>SUCCESS</Status_Code>",
         }
         content = next(response for name, response in responses.items() if name in body)
-        return HttpResponse(200, {"Content-Type": "text/xml"}, enveloped(f"<Answer>{content}</Answer>"))
+        return HttpResponse(200, {"Content-Type": "text/xml"}, build_envelope(f"<Answer>{content}</Answer>"))
 
 
 async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path: Path) -> None:
     async with booking_town(tmp_path) as (here, default_hub):
         await set_stage(here, "double-entry")
-        await here.database.write(lambda tx: gate.begin(tx, here.context, Gate(), "visit", "ann"))
+        await here.database.write(lambda tx: gate.start_round(tx, here.context, Gate(), "visit", "ann"))
         await here.database.write(
             lambda tx: tx.execute("UPDATE trial SET began_at = 0")
         )  # EMIAS has its own clock

@@ -13,7 +13,7 @@ from medmost.features.booking.channel import Hub
 from medmost.features.booking.codes import load_codes
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.soap.client import SoapClient
-from medmost.systems.soap.envelope import Templates, enveloped
+from medmost.systems.soap.envelope import Templates, build_envelope
 
 TABLE = "status,code\nbooked,1\narrived,2\nfulfilled,3\nnoshow,4\ncancelled,5\nrejected,5\n"
 
@@ -26,7 +26,7 @@ class FakeTransport:
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         self.requests.append(etree.fromstring(request.body or b""))
-        return HttpResponse(200, {}, enveloped(f"<Answer>{self._content}</Answer>"))
+        return HttpResponse(200, {}, build_envelope(f"<Answer>{self._content}</Answer>"))
 
     async def close(self) -> None:
         """Do nothing, because there is no connection to close."""

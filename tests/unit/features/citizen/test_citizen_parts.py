@@ -14,8 +14,8 @@ from medmost.domain.identity import Person
 from medmost.features.citizen import consent, sessions
 from medmost.features.citizen.sessions import Visits
 from medmost.features.links.matching import matches
-from medmost.systems.gosuslugi.login import EsiaAccount, refusal
-from medmost.systems.gosuslugi.policy_holders import holders_of, iso_date
+from medmost.systems.gosuslugi.login import EsiaAccount, login_error
+from medmost.systems.gosuslugi.policy_holders import iso_date, parse_holders
 
 ACCOUNT = EsiaAccount(oid="1", trusted=True, holders=())
 SHOWN = {"policy_number": "7756410834123459", "birth_date": "1985-03-15", "snils": "11223344595",
@@ -84,7 +84,7 @@ def paper(**more: Any) -> dict[str, Any]:
     ],
 )
 def test_policy_number_is_read_in_every_form(told: dict[str, Any], number: str | None) -> None:
-    (one,) = holders_of("1", {}, paper(**told), {})
+    (one,) = parse_holders("1", {}, paper(**told), {})
     assert [policy.number for policy in one.policies] == ([number] if number else [])
 
 
@@ -96,7 +96,7 @@ def test_children_come_after_the_account_itself() -> None:
         "gender": "F",
         "documents": paper(number="123456789"),
     }
-    own, kid = holders_of(
+    own, kid = parse_holders(
         "1", {"firstName": "нет", "snils": "112-233-445 95"}, {}, {"elements": [child, {"firstName": "?"}]}
     )
     assert (own.oid, own.child, own.first_name, own.snils, own.policies) == (
@@ -134,7 +134,7 @@ def test_whatever_esia_sends_is_read(told: Any) -> None:
         if isinstance(told, dict)
         else {"firstName": told, "birthDate": told, "snils": told, "gender": told}
     )
-    (own, *_) = holders_of(
+    (own, *_) = parse_holders(
         "1", person, {"elements": told}, {"elements": [told, {"id": told, "documents": told}]}
     )
     assert own.oid == "1"
@@ -161,7 +161,9 @@ def test_only_whom_emias_knows_is_confirmed() -> None:
 
 
 def test_refusals_of_esia_have_their_own_words() -> None:
-    codes = {text: refusal(text).code for text in ("ESIA-007055: x", "ESIA-007004: x", "ESIA-007053: x", "")}
+    codes = {
+        text: login_error(text).code for text in ("ESIA-007055: x", "ESIA-007004: x", "ESIA-007053: x", "")
+    }
     assert list(codes.values()) == ["MM-LINK-UNTRUSTED", "MM-LINK-DECLINED", "MM-LINK-ESIA", "MM-LINK-ESIA"]
 
 

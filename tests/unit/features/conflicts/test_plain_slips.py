@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.features.conflicts.similarity import plain_slip
+from medmost.features.conflicts.similarity import detect_typo
 
 
 @pytest.mark.parametrize(
@@ -24,4 +24,4 @@ from medmost.features.conflicts.similarity import plain_slip
     ],
 )
 def test_simple_typo_identifies_the_correct_side(gosuslugi: object, emias: object, slip: object) -> None:
-    assert plain_slip(gosuslugi, emias) == slip
+    assert detect_typo(gosuslugi, emias) == slip

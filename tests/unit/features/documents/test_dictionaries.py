@@ -10,7 +10,11 @@ import pytest
 
 from medmost.domain.errors import Fatal
 from medmost.features.documents.dictionaries import store as dictionaries
-from medmost.features.documents.dictionaries.loader import DictionaryShelf, take_in, take_in_own
+from medmost.features.documents.dictionaries.loader import (
+    DictionaryCache,
+    import_dictionary,
+    import_from_config,
+)
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.official import answers, write_dictionaries
@@ -29,7 +33,7 @@ def write_file(folder: Path, name: str, content: Any) -> Path:
 
 def names_by_code(path: Path) -> dict[str, str]:
     (dictionary,) = read_dictionaries([path])
-    return {row[dictionary.code_place]: row[dictionary.name_place] for row in dictionary.rows}
+    return {row[dictionary.code_index]: row[dictionary.name_index] for row in dictionary.rows}
 
 
 def test_registry_export_is_read_from_one_file_two_files_or_pages(tmp_path: Path) -> None:
@@ -127,7 +131,7 @@ def test_all_official_dictionaries_are_read() -> None:
     by_oid = {dictionary.oid: dictionary for dictionary in read_dictionaries([DICTIONARIES])}
     assert len(by_oid) == 39
     assert all(
-        dictionary.coding(row[dictionary.code_place])
+        dictionary.coding(row[dictionary.code_index])
         for dictionary in by_oid.values()
         for row in dictionary.rows[:50]
     )
@@ -141,11 +145,11 @@ def version(number: str, *, sample: bool = False) -> Dictionary:
 
 async def test_only_a_newer_version_replaces_the_stored_one(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        shelf = DictionaryShelf()
+        shelf = DictionaryCache()
 
         async def load(dictionary: Dictionary, **options: bool) -> tuple[str, str]:
             outcome = await here.database.write(
-                lambda tx: take_in(tx, here.context, dictionary, "anna", **options)
+                lambda tx: import_dictionary(tx, here.context, dictionary, "anna", **options)
             )
             stored = await here.database.read(lambda tx: shelf.take(tx, [CONDITIONS, POSTS]))
             assert list(stored) == [CONDITIONS]
@@ -164,9 +168,9 @@ async def test_configuration_files_provide_only_missing_dictionaries(tmp_path: P
     write_dictionaries(tmp_path / "dictionaries")
     async with town(tmp_path) as here:
         official = version("3.1")
-        await here.database.write(lambda tx: take_in(tx, here.context, official, "anna"))
+        await here.database.write(lambda tx: import_dictionary(tx, here.context, official, "anna"))
         for _ in range(2):
-            await here.database.write(lambda tx: take_in_own(tx, here.context, tmp_path))
+            await here.database.write(lambda tx: import_from_config(tx, here.context, tmp_path))
         stored = await here.database.read(dictionaries.loaded)
         assert set(stored) == set(samples())
         assert [oid for oid, dictionary in stored.items() if not dictionary.sample] == [CONDITIONS]

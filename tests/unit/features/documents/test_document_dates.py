@@ -9,10 +9,10 @@ import pytest
 
 from medmost.domain.errors import Refused
 from medmost.features.documents import signing_queue
-from medmost.features.documents.cda.editions import OURS, load_editions
-from medmost.features.documents.dictionaries.loader import take_in
+from medmost.features.documents.cda.editions import BUILTIN_EDITIONS_DIR, load_editions
+from medmost.features.documents.dictionaries.loader import import_dictionary
 from medmost.features.documents.dictionaries.model import Dictionary
-from medmost.features.documents.drafts import Drafts
+from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL
 from medmost.features.documents.remd import blocked_organizations
 from medmost.features.documents.visibility import visibility_warnings
@@ -29,7 +29,7 @@ DAY = 86_400
 
 async def load(here: Town, oid: str, columns: list[str], rows: list[list[str]]) -> None:
     dictionary = Dictionary(oid, "12.96", "Электронные медицинские документы", columns, rows)
-    await here.database.write(lambda tx: take_in(tx, here.context, dictionary, "anna"))
+    await here.database.write(lambda tx: import_dictionary(tx, here.context, dictionary, "anna"))
 
 
 async def load_kinds(here: Town, **editions: tuple[str, str, str]) -> None:
@@ -38,7 +38,7 @@ async def load_kinds(here: Town, **editions: tuple[str, str, str]) -> None:
     await load(here, KINDS_OF_DOCUMENTS, ["ID", "NAME", "SHOW_PATIENT", "START_DATE", "END_DATE"], rows)
 
 
-async def warnings(here: Town, drafts: Drafts, kind: str) -> list[str]:
+async def warnings(here: Town, drafts: DraftBuilder, kind: str) -> list[str]:
     return [
         item["en"] for item in await here.database.read(lambda tx: visibility_warnings(tx, drafts, [kind]))
     ]
@@ -69,7 +69,7 @@ async def test_newest_registrable_and_shown_edition_is_chosen(
         here.emias.put("result", record("result"))
         await deliver(here)
         assert [document.edition for document in await waiting(here)] == [expected]
-        messages = await warnings(here, Drafts(here.context, EDITIONS), "result")
+        messages = await warnings(here, DraftBuilder(here.context, EDITIONS), "result")
         assert [f"edition {expected}" in text for text in messages] == [True] * warns
 
 
@@ -89,15 +89,15 @@ async def test_next_version_stays_in_the_registered_edition(tmp_path: Path) -> N
 
 async def test_custom_header_keeps_its_edition_and_cannot_backdate_a_document(tmp_path: Path) -> None:
     (tmp_path / "own").mkdir()
-    header = (OURS / "header.xml").read_text().replace("document.created", "document.at")
+    header = (BUILTIN_EDITIONS_DIR / "header.xml").read_text().replace("document.created", "document.at")
     (tmp_path / "own" / "header.xml").write_text(header)
     async with clinic(tmp_path) as here:
-        drafts = Drafts(here.context, load_editions(tmp_path / "own"))
+        drafts = DraftBuilder(here.context, load_editions(tmp_path / "own"))
         assert "Edition 75 is shown" in (await warnings(here, drafts, "result"))[0]
         here.emias.put("result", record("result", issued_at="2022-03-02T10:00:00+03:00"))
         await deliver(here)
         problems_by_pair = await here.database.read(
-            lambda tx: drafts.lacks_of(tx, pairs.latest_ids(tx, "result", 1))
+            lambda tx: drafts.validate_pairs(tx, pairs.latest_ids(tx, "result", 1))
         )
         assert [problem.en for problems in problems_by_pair.values() for problem in problems] == [
             "edition 186 cannot be used for this date: it is valid from 2023-08-28"
@@ -190,4 +190,4 @@ async def test_only_errors_of_the_whole_organization_block_it(
         await deliver(here)
         await sign_all(here, tmp_path)
         await register.work(code, text)
-        assert bool(await here.database.read(blocked_organizations.stopped)) == blocks
+        assert bool(await here.database.read(blocked_organizations.active_blocks)) == blocks

@@ -13,7 +13,7 @@ from markupsafe import Markup
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.features.documents.cda.parse import whose
-from medmost.features.documents.remd.blocked_organizations import stop, stopped
+from medmost.features.documents.remd.blocked_organizations import active_blocks, block_organization
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records import links, pairs
@@ -22,7 +22,13 @@ from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.signing.signer import make_signer
-from medmost.systems.soap.envelope import Addressing, IncomingCall, Templates, enveloped, signed
+from medmost.systems.soap.envelope import (
+    Addressing,
+    IncomingCall,
+    Templates,
+    build_envelope,
+    build_signed_envelope,
+)
 from support.documents.clinic import clinic, deliver, record, sign, sign_all, signature, waiting
 from support.fakes.remd import Register
 from support.memory.app import HandClock, Town
@@ -223,8 +229,8 @@ async def test_registered_document_is_never_sent_after_consent_is_withdrawn(tmp_
         register.registered.clear()  # the registry lost the document and would accept it again
         clock.at += 3600
         assert await register.file(document.uid) == b""
-        assert await channel.register_of("result").compare_with_register("result") == []
-        assert not await channel.register_of("result").register_again("result", str(document.pair))
+        assert await channel.registry_channel("result").compare_with_register("result") == []
+        assert not await channel.registry_channel("result").register_again("result", str(document.pair))
         for _ in range(3):
             clock.at += 3600
             await deliver(here)
@@ -267,21 +273,23 @@ async def test_blocked_organization_is_retried_with_one_document_at_a_time(tmp_p
         assert (await here.states("result"), len(register.registered)) == ({"level": 4}, 4)
         assert (len(register.heard), await registry_events()) == (13, ["registry", "registry-ok"])
         await register.tell(first.uid, "an old message", "NO_RMIS")
-        assert await here.database.read(stopped) == {}
+        assert await here.database.read(active_blocks) == {}
 
 
 async def test_blocked_organization_does_not_block_others(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         now = here.context.clock.now()
-        await here.database.write(lambda tx: stop(tx, here.context, "1.2.3", "NO_ORG_ON_DATE", now))
+        await here.database.write(
+            lambda tx: block_organization(tx, here.context, "1.2.3", "NO_ORG_ON_DATE", now)
+        )
         register.calls(here)
         here.emias.put("result", record("result"))
         await deliver(here)
         await sign_all(here, tmp_path)
         await register.work()
         assert await here.states("result") == {"level": 1}
-        assert list(await here.database.read(stopped)) == ["1.2.3"]
+        assert list(await here.database.read(active_blocks)) == ["1.2.3"]
 
 
 async def test_callback_rejects_unlisted_addresses_and_invalid_requests(tmp_path: Path) -> None:
@@ -292,7 +300,7 @@ async def test_callback_rejects_unlisted_addresses_and_invalid_requests(tmp_path
         for address, body, status in (
             ("10.1.2.3", b"", 403),
             ("127.0.0.1", b"<nonsense", 400),
-            ("127.0.0.1", enveloped("<stop/>"), 400),
+            ("127.0.0.1", build_envelope("<stop/>"), 400),
         ):
             response = await register.door(IncomingCall({}, body, address, asyncio.Event()))
             assert (response.status, b"Fault" in response.body) == (status, True)
@@ -335,11 +343,11 @@ async def test_file_request_requires_a_trusted_signature(tmp_path: Path) -> None
         at = datetime.fromtimestamp(clock.now(), UTC)
         assert register.door is not None
         for signer, status in ((gateway, 200), (make_signer("ecdsa", *map(str, ecdsa_files(tmp_path))), 403)):
-            call = await signed(Templates(), request_body, addressing, signer, at)
+            call = await build_signed_envelope(Templates(), request_body, addressing, signer, at)
             response = await register.door(IncomingCall({}, call, "127.0.0.1", asyncio.Event()))
             assert (response.status, b"<e:data>" in response.body) == (status, status == 200)
         response = await register.door(
-            IncomingCall({}, enveloped(request_body), "127.0.0.1", asyncio.Event())
+            IncomingCall({}, build_envelope(request_body), "127.0.0.1", asyncio.Event())
         )
         assert (response.status, b"<e:data>" in response.body) == (403, False)
 

@@ -10,7 +10,7 @@ import pytest
 from lxml import etree
 
 from medmost.domain.record import Side
-from medmost.features.documents.cda.template_data import head_of
+from medmost.features.documents.cda.template_data import parent_oid
 from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.world.build import build_world
 from support.documents.samples import EDITIONS, MAPPINGS, example, make, samples
@@ -45,7 +45,7 @@ def test_random_records_become_valid_documents() -> None:
     counts: Counter[str] = Counter()
     for kind, collection in (("result", "results"), ("vaccination", "vaccinations")):
         for record in valid_records(kind, collection):
-            clinic = clinics[head_of(record["organization_oid"])]
+            clinic = clinics[parent_oid(record["organization_oid"])]
             for number in [number for number in MIN_FIRED_RULES if EDITIONS[number].fits(kind, record)]:
                 _, document = make(kind, record, policies[record["policy_number"]], clinic, among=(number,))
                 assert document.lacks == ()

@@ -13,7 +13,7 @@ from lxml import etree
 
 from contract.system_ends import MemoryVault
 from medmost.domain.record import Side
-from medmost.features.documents.drafts import Drafts
+from medmost.features.documents.drafts import DraftBuilder
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.systems.clock import MachineClock
@@ -46,7 +46,7 @@ async def signed_document(
         ids = pairs.ids_in_states(tx, ["result"], ["behind", "level"], 10)
         rows = pairs.by_ids(tx, here.context.cipher, ids).values()
         row = next(row for row in rows if row.pair.side(Side.EMIAS).ref == ref)
-        draft = Drafts(here.context, EDITIONS).make(tx, row, version, created_at=CREATED.timestamp())
+        draft = DraftBuilder(here.context, EDITIONS).make(tx, row, version, created_at=CREATED.timestamp())
         assert draft.lacks == ()
         return draft.body, draft.doctor
 

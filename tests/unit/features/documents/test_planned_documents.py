@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from medmost.features.documents.drafts import Drafts
+from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.dry_run import PlannedDocuments, planned_documents
 from medmost.store.channels import documents
 from medmost.store.controls import stages
@@ -26,7 +26,7 @@ async def test_shadow_stage_counts_incomplete_documents(tmp_path: Path) -> None:
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
         await here.database.write(lambda tx: stages.set_stage(tx, "result", "shadow"))
-        dry_run = PlannedDocuments(here.engine, Drafts(here.context, EDITIONS))
+        dry_run = PlannedDocuments(here.engine, DraftBuilder(here.context, EDITIONS))
         here.emias.put("result", record("result", document_id="LAB-1"))
         ref = here.emias.put("result", record("result", document_id="LAB-2", doctor_snils=None))
         here.emias.put("result", record("result", document_id="LAB-3", status="preliminary"))

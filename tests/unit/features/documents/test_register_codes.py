@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.features.documents.remd.client import ERRORS, read_advice
+from medmost.features.documents.remd.client import ERRORS, load_error_actions
 from medmost.systems.soap.envelope import Templates
 from support.documents.schematron import FOLDER
 
@@ -38,7 +38,7 @@ def documented_codes() -> list[str]:
 def test_each_known_code_has_its_next_step() -> None:
     if not FACTS.is_file():
         pytest.skip(f"the list of codes is not here: {FACTS}")
-    advice = read_advice()
+    advice = load_error_actions()
     listed = documented_codes()
     assert len(listed) > 90
     assert [code for code in (*listed, *RECIPIENT) if code not in advice] == []
@@ -47,13 +47,13 @@ def test_each_known_code_has_its_next_step() -> None:
 
 
 def test_each_step_is_known_and_explained() -> None:
-    assert {entry.next for entry in read_advice().values()} == STEPS
-    assert all(entry.ru and entry.en for entry in read_advice().values())
+    assert {entry.next for entry in load_error_actions().values()} == STEPS
+    assert all(entry.ru and entry.en for entry in load_error_actions().values())
 
 
 def test_installation_can_override_a_step(tmp_path: Path) -> None:
     (tmp_path / ERRORS).write_text("code,next,ru,en\nNO_SNILS,later,позже,later\n", encoding="utf-8")
-    assert Counter(entry.next for entry in read_advice(tmp_path).values()) == {"later": 1}
+    assert Counter(entry.next for entry in load_error_actions(tmp_path).values()) == {"later": 1}
 
 
 def test_installation_can_choose_another_checksum(tmp_path: Path) -> None:

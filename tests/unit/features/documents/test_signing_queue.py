@@ -10,10 +10,10 @@ import pytest
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.states import DocumentState
 from medmost.features.documents import signing_queue
-from medmost.features.documents.dictionaries.loader import take_in
+from medmost.features.documents.dictionaries.loader import import_dictionary
 from medmost.features.documents.dictionaries.model import Dictionary
-from medmost.features.documents.drafts import KINDS_OF_DOCUMENTS, Drafts
-from medmost.features.documents.signatures import checked_signature
+from medmost.features.documents.drafts import KINDS_OF_DOCUMENTS, DraftBuilder
+from medmost.features.documents.signatures import validate_signature
 from medmost.store.channels import documents
 from medmost.store.records import deliveries, links
 from medmost.sync.inbound.patient_links import close_link
@@ -46,7 +46,7 @@ async def test_document_waits_indefinitely_for_the_doctors_signature(tmp_path: P
         (signed,) = await here.database.read(
             lambda tx: documents.in_state(tx, here.context.cipher, DocumentState.SIGNED, 10)
         )
-        checked_signature(signed.contents.by_organization, document.contents.file, None)
+        validate_signature(signed.contents.by_organization, document.contents.file, None)
 
 
 async def test_record_change_removes_the_old_file_from_the_queue(tmp_path: Path) -> None:
@@ -118,8 +118,8 @@ async def test_record_with_an_unknown_code_resumes_after_a_dictionary_update(tmp
         extended = type(current)(
             current.oid, "2.0", current.name, current.columns, [*current.rows, ["7", "Слюна"]]
         )
-        await here.database.write(lambda tx: take_in(tx, here.context, extended, "anna"))
-        await here.database.write(lambda tx: signing_queue.try_refused_again(tx, here.context))
+        await here.database.write(lambda tx: import_dictionary(tx, here.context, extended, "anna"))
+        await here.database.write(lambda tx: signing_queue.retry_missing_data(tx, here.context))
         await deliver(here)
         assert len(await waiting(here)) == 1
 
@@ -146,17 +146,17 @@ async def test_preliminary_result_becomes_a_document_when_it_is_final(tmp_path: 
 
 async def test_unusable_edition_is_reported_at_startup(tmp_path: Path) -> None:
     async with clinic(tmp_path) as here:
-        drafts = Drafts(here.context, EDITIONS, {"result": ["186"]})
+        drafts = DraftBuilder(here.context, EDITIONS, {"result": ["186"]})
         # The sample dictionaries have no entry for the edition.
         await here.database.write(lambda tx: drafts.check_editions(tx, ["result"]))
         rows = [["186", "Протокол", "01.01.2020"]]
         dictionary = Dictionary(KINDS_OF_DOCUMENTS, "99.0", "Документы", ["ID", "NAME", "END_DATE"], rows)
-        await here.database.write(lambda tx: take_in(tx, here.context, dictionary, "anna"))
+        await here.database.write(lambda tx: import_dictionary(tx, here.context, dictionary, "anna"))
         for editions, message in (
             (["186"], "valid until 2020-01-01"),
             (["174"], "not in dictionary version"),
             (["999"], "no template"),
         ):
-            drafts = Drafts(here.context, EDITIONS, {"result": editions})
+            drafts = DraftBuilder(here.context, EDITIONS, {"result": editions})
             with pytest.raises(Fatal, match=message):
                 await here.database.write(lambda tx, drafts=drafts: drafts.check_editions(tx, ["result"]))

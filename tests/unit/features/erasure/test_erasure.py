@@ -16,13 +16,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.patient_key_file import PeopleFile
-from medmost.crypto.patient_keys import PeopleKeys, way_of
+from medmost.crypto.patient_key_file import PatientKeyFile
+from medmost.crypto.patient_keys import PatientKeys, key_path_of
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.features.keys import rotation
-from medmost.features.keys.rotation import By
+from medmost.features.keys.rotation import RotationAuthor
 from medmost.features.runs.audit.compare import audit
 from medmost.features.state.restore import restore_state
 from medmost.mapping.formats import LENSES
@@ -48,23 +48,23 @@ SNILS = {ANNA: "11223344595", BORIS: "08765430300"}
 # ---------------------------------------------------------------- the tree of keys
 @given(st.lists(st.binary(min_size=16, max_size=16), min_size=2, max_size=6, unique=True))
 def test_a_key_goes_alone(names: list[bytes]) -> None:
-    whole = PeopleKeys.fresh()
+    whole = PatientKeys.fresh()
     gone, *others = people = [sha256(name).digest()[:16] for name in names]
-    left = whole.without([way_of(gone, 0)])
+    left = whole.without([key_path_of(gone, 0)])
     assert left.key(gone, 0) is None
     assert [left.key(one, 0) for one in others] == [whole.key(one, 0) for one in others]
-    assert (left.present_life(gone), left.key(gone, 1)) == (1, whole.key(gone, 1))
+    assert (left.current_generation(gone), left.key(gone, 1)) == (1, whole.key(gone, 1))
     assert whole.key(gone, 0) not in left.branches.values()
-    assert left.without([way_of(gone, 0)]) is left
+    assert left.without([key_path_of(gone, 0)]) is left
     assert len({whole.key(one, life) for one in people for life in (0, 1)}) == 2 * len(people)
 
 
 def test_the_file_keeps_nothing_of_a_destroyed_key(tmp_path: Path) -> None:
-    file = PeopleFile.create(tmp_path / "people")
+    file = PatientKeyFile.create(tmp_path / "people")
     (tmp_path / "linked").hardlink_to(tmp_path / "people")  # what lay on the disk before
     anna, boris = b"anna" * 4, b"boris" * 4
-    file.destroy([way_of(anna, 0)])
-    again = PeopleFile.read(tmp_path / "people")
+    file.destroy([key_path_of(anna, 0)])
+    again = PatientKeyFile.read(tmp_path / "people")
     assert again is not None
     assert (again.keys.key(anna, 0), again.keys.key(boris, 0)) == (None, file.keys.key(boris, 0))
     assert set((tmp_path / "linked").read_bytes()) == {0}
@@ -72,7 +72,7 @@ def test_the_file_keeps_nothing_of_a_destroyed_key(tmp_path: Path) -> None:
     for damaged in (b"else", b"\x82\xa4name\xa2\xff\xfe"):
         (tmp_path / "people").write_bytes(damaged)
         with pytest.raises(Fatal, match="damaged"):
-            PeopleFile.read(tmp_path / "people")
+            PatientKeyFile.read(tmp_path / "people")
 
 
 # ---------------------------------------------------------------- a whole state
@@ -104,8 +104,10 @@ def app_of(here: Town, folder: Path) -> Any:
 
 async def change_keys(here: Town) -> float:
     """Changes all data keys; says when."""
-    cipher, by = here.context.cipher, By("officer", "main", here.context.clock.now())
-    await here.database.write(lambda tx: rotation.begin(tx, cipher, mappings(), [cipher.outside], by))
+    cipher, by = here.context.cipher, RotationAuthor("officer", "main", here.context.clock.now())
+    await here.database.write(
+        lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.outside], by)
+    )
     kid = await here.database.read(lambda _: cipher.kid)
     await rotation.seal_all_anew(here.database, cipher, lambda *_: None, rests=lambda: False)
     assert await here.database.write(lambda tx: rotation.end(tx, cipher, kid, [cipher.outside], by))

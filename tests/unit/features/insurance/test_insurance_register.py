@@ -9,10 +9,10 @@ from lxml import etree
 
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.insurance import RegisteredPerson
-from medmost.features.insurance.client import InsuranceRegister, Later
-from medmost.systems.http.transport import HttpRequest, HttpResponse, NoAnswer
+from medmost.features.insurance.client import DeferredResponse, FerzlClient
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import FerzlSettings
-from medmost.systems.soap.envelope import Templates, enveloped
+from medmost.systems.soap.envelope import Templates, build_envelope
 from support.fakes.ferzl import FOLDER, MISSING, body_of, later_misfits, misfits, person
 
 SETTINGS = FerzlSettings(url="https://register.example/ws", token="t-1")
@@ -22,7 +22,7 @@ official = pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)
 
 
 def response(content: str, request: str = "q-1", types: str = TYPES) -> bytes:
-    return enveloped(
+    return build_envelope(
         f'<m:getPersonDataResponse xmlns:m="{types}/mpiPersonInfoSchema" xmlns:c="{types}/commonTypes">'
         f"<c:externalRequestId>{request}</c:externalRequestId>{content}</m:getPersonDataResponse>"
     )
@@ -71,10 +71,10 @@ class FakeTransport:
 
 def make_client(
     result: bytes | Exception, status: int = 200, **settings: Any
-) -> tuple[InsuranceRegister, FakeTransport]:
+) -> tuple[FerzlClient, FakeTransport]:
     transport = FakeTransport(result, status)
     ferzl_settings = FerzlSettings(**{"url": SETTINGS.url, "token": SETTINGS.token, **settings})
-    return InsuranceRegister(ferzl_settings, transport, Templates()), transport
+    return FerzlClient(ferzl_settings, transport, Templates()), transport
 
 
 @official
@@ -124,7 +124,7 @@ def test_sample_responses_match_the_official_schema() -> None:
         ),
         (person_data(""), RegisteredPerson()),
         ("", RegisteredPerson()),
-        ("<c:opToken>op-1</c:opToken>", Later("op-1")),
+        ("<c:opToken>op-1</c:opToken>", DeferredResponse("op-1")),
         ("<c:opToken>op-1</c:opToken><c:processingStatus>готов</c:processingStatus>", RegisteredPerson()),
     ],
 )
@@ -135,7 +135,7 @@ async def test_responses_are_parsed(content: str, read: object) -> None:
 
 async def test_pending_response_keeps_its_token() -> None:
     register, _ = make_client(response("<c:processingStatus>в обработке</c:processingStatus>"))
-    assert await register.fetch("op-1", "q-1") == Later("op-1")
+    assert await register.fetch("op-1", "q-1") == DeferredResponse("op-1")
 
 
 async def test_namespace_can_include_a_release_number() -> None:
@@ -150,7 +150,7 @@ async def test_namespace_can_include_a_release_number() -> None:
 @pytest.mark.parametrize(
     ("given", "status", "error", "code"),
     [
-        (NoAnswer("TimeoutError", arrived=True), 200, Transient, "MM-FERZL-DOWN"),
+        (NoResponse("TimeoutError", arrived=True), 200, Transient, "MM-FERZL-DOWN"),
         (b"<!DOCTYPE html><title>Works</title>", 200, Transient, "MM-FERZL-ANSWER"),
         (b"", 502, Transient, "MM-FERZL-ANSWER"),
         (b"", 401, Fatal, "MM-FERZL-TOKEN"),
@@ -169,7 +169,7 @@ async def test_namespace_can_include_a_release_number() -> None:
             "MM-FERZL-REFUSED",
         ),
         (
-            enveloped("<s:Fault><faultcode>s:Server</faultcode><faultstring>x</faultstring></s:Fault>"),
+            build_envelope("<s:Fault><faultcode>s:Server</faultcode><faultstring>x</faultstring></s:Fault>"),
             500,
             Refused,
             "MM-FERZL-REFUSED",

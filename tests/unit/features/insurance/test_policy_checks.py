@@ -14,9 +14,9 @@ import pytest
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.insurance import RegisteredPerson, RegisterFinding, compare_policy
 from medmost.domain.record import BOTH, Side
-from medmost.features.insurance.checker import LOOK_SECONDS, Witness
-from medmost.features.insurance.client import Later
-from medmost.features.insurance.results import STANDS, take_answer
+from medmost.features.insurance.checker import IDLE_POLL_SECONDS, PolicyChecker
+from medmost.features.insurance.client import DeferredResponse
+from medmost.features.insurance.results import NOTIFY_AFTER_SECONDS, apply_response
 from medmost.store import erasure
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import policy_checks
@@ -48,7 +48,7 @@ class Clinic:
 
     town: Town
     register: Register
-    checker: Witness
+    checker: PolicyChecker
     clock: HandClock
 
     def policy(self, number: str, **changes: Any) -> str:
@@ -56,9 +56,9 @@ class Clinic:
 
     async def run_checks(self, days: float = 0.0) -> list[str]:
         """Advance the clock by `days`, run the due checks and return the policy numbers that were queried."""
-        self.clock.at += days * DAY + LOOK_SECONDS
+        self.clock.at += days * DAY + IDLE_POLL_SECONDS
         before = len(self.register.asked)
-        while await self.checker.ask_next():
+        while await self.checker.run_next_query():
             continue
         await self.town.settles()
         return [number for number, _ in self.register.asked[before:]]
@@ -80,7 +80,7 @@ async def clinic(folder: Path, *linked: str, **options: Any) -> AsyncIterator[Cl
     """Yield a clinic in which Anna and Boris have policies in EMIAS. The policies in `linked` are linked."""
     clock, register = HandClock(), Register()
     async with town(folder, clock=clock, **options) as here:
-        checker = Witness(
+        checker = PolicyChecker(
             here.context, here.database, here.engine.pollers[E], register, every=EVERY, per_minute=60
         )
         test_clinic = Clinic(here, register, checker, clock)
@@ -164,7 +164,7 @@ async def test_rejection_of_the_patient_triggers_an_early_check(tmp_path: Path) 
     async with clinic(tmp_path, ANNA) as here:
         await here.run_checks()
         patient = patient_index(here.town.context.cipher, ANNA)
-        await here.town.database.write(lambda tx: policy_checks.hurry_patient(tx, patient))
+        await here.town.database.write(lambda tx: policy_checks.expedite_patient(tx, patient))
         assert await here.run_checks(1) == [ANNA]
 
 
@@ -202,14 +202,14 @@ async def test_persistent_difference_is_reported_once(
         here.register.knows[ANNA] = said
         await here.run_checks()
         assert ((await here.check()).finding, await here.notification_count()) == (finding, 0)
-        assert await here.run_checks(STANDS / DAY) == [ANNA]
+        assert await here.run_checks(NOTIFY_AFTER_SECONDS / DAY) == [ANNA]
         assert await here.notification_count() == 1
-        await here.run_checks(STANDS / DAY)
+        await here.run_checks(NOTIFY_AFTER_SECONDS / DAY)
         assert await here.notification_count() == 1
         differing = await here.town.database.read(lambda tx: policy_checks.differing(tx, 0, 10))
         assert differing == [(await here.check()).pair]
         here.register.knows[ANNA] = person((ANNA, True))
-        await here.run_checks(STANDS / DAY)
+        await here.run_checks(NOTIFY_AFTER_SECONDS / DAY)
         assert await here.town.database.read(policy_checks.count_differing) == 0
 
 
@@ -231,7 +231,7 @@ async def test_inconsistent_responses_are_not_reported(tmp_path: Path) -> None:
             person((ANNA, True), clinics=("1.2.643.9",)),
         ]
         for turn in range(5):
-            assert await here.run_checks(STANDS / DAY if turn else 0) == [ANNA]
+            assert await here.run_checks(NOTIFY_AFTER_SECONDS / DAY if turn else 0) == [ANNA]
         assert await here.notification_count() == 0
 
 
@@ -272,7 +272,7 @@ async def test_link_never_extends_to_another_person(tmp_path: Path, other: dict[
         here.register.knows[ANNA] = person((ANNA, False), (NEW, True))
         await here.town.settles()
         await here.run_checks()
-        await here.run_checks(STANDS / DAY)
+        await here.run_checks(NOTIFY_AFTER_SECONDS / DAY)
         assert here.town.gosuslugi.refs("result") == []
         assert await here.notification_count() == 1
 
@@ -281,7 +281,7 @@ async def test_link_never_extends_to_another_person(tmp_path: Path, other: dict[
 async def test_checks_work_on_postgresql(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     database = await PostgresqlDatabase(fresh_postgresql()).open()
     async with clinic(tmp_path, ANNA, database=database) as here:
-        here.register.knows[ANNA] = [Later("op-1"), person((ANNA, False), (NEW, True))]
+        here.register.knows[ANNA] = [DeferredResponse("op-1"), person((ANNA, False), (NEW, True))]
         here.register.kept = {"op-1": person((ANNA, False))}
         assert await here.run_checks() == [ANNA]
         assert await here.run_checks(0.01) == []
@@ -294,15 +294,15 @@ async def test_checks_work_on_postgresql(tmp_path: Path, fresh_postgresql: Fresh
         assert (await here.check()).finding == "agrees"
         assert await here.town.database.read(policy_checks.count_differing) == 0
         patient = patient_index(here.town.context.cipher, ANNA)
-        await here.town.database.write(lambda tx: policy_checks.hurry_patient(tx, patient))
+        await here.town.database.write(lambda tx: policy_checks.expedite_patient(tx, patient))
         await here.town.database.write(lambda tx: erasure.delete_rows(tx, [patient]))
 
 
 # ---------------------------------------------------------------- delayed and missing responses
 async def test_pending_result_is_fetched_later(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = Later("op-1")
-        here.register.kept = {"op-1": [Later("op-2")], "op-2": person((ANNA, True))}
+        here.register.knows[ANNA] = DeferredResponse("op-1")
+        here.register.kept = {"op-1": [DeferredResponse("op-2")], "op-2": person((ANNA, True))}
         assert await here.run_checks() == [ANNA]
         for _ in range(3):
             assert await here.run_checks(0.001) == []
@@ -312,8 +312,8 @@ async def test_pending_result_is_fetched_later(tmp_path: Path) -> None:
 
 async def test_pending_result_is_abandoned_after_a_day(tmp_path: Path) -> None:
     async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = [Later("op-1"), person((ANNA, True))]
-        here.register.kept = {"op-1": [DOWN, Later("op-1")]}
+        here.register.knows[ANNA] = [DeferredResponse("op-1"), person((ANNA, True))]
+        here.register.kept = {"op-1": [DOWN, DeferredResponse("op-1")]}
         assert await here.run_checks() == [ANNA]
         assert await here.run_checks(0.01) == await here.run_checks(0.01) == []
         assert await here.run_checks(1) == [ANNA]
@@ -329,7 +329,7 @@ async def test_unexpected_responses_are_ignored(tmp_path: Path) -> None:
         before = await here.check()
         for request in (lost, answered, "another"):  # late, duplicate, unknown
             outcome = await here.town.database.write(
-                lambda tx, request=request: take_answer(
+                lambda tx, request=request: apply_response(
                     tx, here.town.context, request, person((ANNA, False)), EVERY
                 )
             )
@@ -345,7 +345,7 @@ async def test_response_after_the_link_ends_is_ignored(tmp_path: Path) -> None:
         request, response = here.register.asked[0][1], person((ANNA, False))
         context = here.town.context
         outcome = await here.town.database.write(
-            lambda tx: take_answer(tx, context, request, response, EVERY)
+            lambda tx: apply_response(tx, context, request, response, EVERY)
         )
         assert outcome is None
 
@@ -436,7 +436,7 @@ def _random_edit(here: Clinic, rng: random.Random) -> None:
 
 def _random_response(rng: random.Random) -> Any:
     if rng.random() < 0.3:
-        return rng.choice([DOWN, Later("op-1"), Later("op-2"), RegisteredPerson()])
+        return rng.choice([DOWN, DeferredResponse("op-1"), DeferredResponse("op-2"), RegisteredPerson()])
     policies = [
         (number, rng.choice([True, False, None])) for number in (ANNA, BORIS, NEW) if rng.random() < 0.6
     ]

@@ -9,7 +9,7 @@ import pytest
 from medmost.domain.errors import Fatal
 from medmost.features.insurance.client import read_person
 from medmost.features.insurance.statuses import load_statuses
-from medmost.systems.soap.envelope import enveloped, read_message
+from medmost.systems.soap.envelope import build_envelope, read_message
 
 
 @pytest.mark.parametrize(
@@ -29,7 +29,7 @@ def test_policy_status_is_read_as_a_code_or_a_word(status: str, valid: bool | No
         for code in ("ДВУ", "НАП")
     )
     policy = f"<policy><policyItems><enp>1</enp><pcyStatus>{status}</pcyStatus></policyItems></policy>"
-    message = read_message(enveloped(f"<r><pd>{policy}<attach>{attachments}</attach></pd></r>"))
+    message = read_message(build_envelope(f"<r><pd>{policy}<attach>{attachments}</attach></pd></r>"))
     person = read_person(message, load_statuses())
     assert (person.policies[0].in_force, person.clinics) == (valid, {"ДВУ"})
 

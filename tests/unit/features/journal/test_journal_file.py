@@ -18,8 +18,8 @@ from medmost.crypto.cipher import Cipher
 from medmost.crypto.signing_key import LocalSigningKey, as_pem, read_public
 from medmost.features.journal import checkpoints
 from medmost.features.journal.checkpoint_file import FileUnavailable, add_checkpoints, read_checkpoints
-from medmost.features.journal.checkpoints import Checkpoint, key_name
-from medmost.features.journal.export import JournalFile, Proof, verify_files
+from medmost.features.journal.checkpoints import Checkpoint, key_fingerprint
+from medmost.features.journal.export import JournalFile, VerificationResult, verify_files
 from medmost.store import retention
 from medmost.store.history import journal
 from medmost.store.history.journal_chain import START, chain
@@ -39,9 +39,9 @@ KEY = new_key()
 
 
 def sign(tx: sqlite3.Connection, at: float, key: LocalSigningKey = KEY, keep_days: int = 1095) -> Checkpoint:
-    statement = checkpoints.state_heads(tx, CIPHER, at, keep_days)
+    statement = checkpoints.current_statement(tx, CIPHER, at, keep_days)
     checkpoint = Checkpoint(
-        statement=statement, key=key_name(key.public()), signature=key.sign(statement.encode())
+        statement=statement, key=key_fingerprint(key.public()), signature=key.sign(statement.encode())
     )
     checkpoints.add(tx, checkpoint)
     return checkpoint
@@ -70,11 +70,11 @@ def tx(empty: Path) -> Iterator[sqlite3.Connection]:
 def exported(tx: sqlite3.Connection, folder: Path) -> Path:
     file = JournalFile(folder / "journal.txt")
     file.write_entries(tx)
-    file.finish(checkpoints.later(tx, 0.0))
+    file.finish(checkpoints.created_after(tx, 0.0))
     return file.path
 
 
-def check(*paths: Path, key: LocalSigningKey = KEY, **options: Any) -> Proof:
+def check(*paths: Path, key: LocalSigningKey = KEY, **options: Any) -> VerificationResult:
     return verify_files(paths, [read_public(as_pem(key.public()).encode())], **options)
 
 
@@ -143,7 +143,7 @@ def test_each_kind_of_tampering_is_reported(tx: sqlite3.Connection, tmp_path: Pa
 def test_external_checkpoint_file_detects_truncation(tx: sqlite3.Connection, tmp_path: Path) -> None:
     external = tmp_path / "outside.txt"
     external.touch()
-    add_checkpoints(external, checkpoints.later(tx, 0.0))
+    add_checkpoints(external, checkpoints.created_after(tx, 0.0))
     tx.execute("DELETE FROM journal WHERE seq > 4")
     tx.execute("DELETE FROM signed_checkpoint WHERE at > ?", (5 * DAY,))
     path = exported(tx, tmp_path)
@@ -155,7 +155,7 @@ def test_external_checkpoint_file_detects_truncation(tx: sqlite3.Connection, tmp
 
 
 def test_digest_from_a_notification_detects_truncation(tx: sqlite3.Connection, tmp_path: Path) -> None:
-    digest = checkpoints.later(tx, 0.0)[-1].digest()
+    digest = checkpoints.created_after(tx, 0.0)[-1].digest()
     assert check(exported(tx, tmp_path), digests=[digest]).broken == []
     tx.execute("DELETE FROM journal WHERE seq > 4")
     tx.execute("DELETE FROM signed_checkpoint WHERE at > ?", (5 * DAY,))
@@ -170,8 +170,8 @@ def test_checkpoint_signed_by_another_key_is_reported(tx: sqlite3.Connection, tm
     both = [KEY.public(), other.public()]
     assert verify_files([path], both).broken == []
     checkpoint_lines, lines = split_lines(path)
-    name = key_name(KEY.public()).encode()
-    forged = [line.replace(key_name(other.public()).encode(), name) for line in checkpoint_lines]
+    name = key_fingerprint(KEY.public()).encode()
+    forged = [line.replace(key_fingerprint(other.public()).encode(), name) for line in checkpoint_lines]
     path.write_bytes(b"\n".join([*forged, *lines]))
     assert check(path).broken == ["the checkpoint of 1970-01-10 00:00 UTC was changed"]
 
@@ -203,15 +203,15 @@ def test_journal_verifies_after_retention(tx: sqlite3.Connection, tmp_path: Path
     external = tmp_path / "outside.txt"
     external.touch()
     now = 1101 * DAY
-    retention.forget_journal(tx, CIPHER, now - 1095 * DAY)  # deletes the first five entries
+    retention.purge_journal(tx, CIPHER, now - 1095 * DAY)  # deletes the first five entries
     sign(tx, now)
-    add_checkpoints(external, checkpoints.later(tx, 0.0))
+    add_checkpoints(external, checkpoints.created_after(tx, 0.0))
     proof = check(exported(tx, tmp_path), external)
     assert (proof.broken, proof.deleted, proof.entries) == ([], 10, 6)
 
 
 def test_entries_deleted_too_early_are_detected(tx: sqlite3.Connection, tmp_path: Path) -> None:
-    retention.forget_journal(tx, CIPHER, 6 * DAY)
+    retention.purge_journal(tx, CIPHER, 6 * DAY)
     sign(tx, 10 * DAY)
     assert [problem.partition(" were ")[0] for problem in check(exported(tx, tmp_path)).broken] == [
         f"{writer}: entries up to 5" for writer in WRITERS
@@ -220,7 +220,7 @@ def test_entries_deleted_too_early_are_detected(tx: sqlite3.Connection, tmp_path
 
 # ---------------------------------------------------------------- external checkpoint file
 def test_external_file_gets_each_checkpoint_once(tx: sqlite3.Connection, tmp_path: Path) -> None:
-    external, stored = tmp_path / "outside.txt", checkpoints.later(tx, 0.0)
+    external, stored = tmp_path / "outside.txt", checkpoints.created_after(tx, 0.0)
     with pytest.raises(FileUnavailable, match=r"file .* does not exist"):
         add_checkpoints(external, stored)
     assert not external.exists()

@@ -19,7 +19,7 @@ from medmost.crypto.master_key import LocalKey
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
-from medmost.features.documents.signing_queue import file_name
+from medmost.features.documents.signing_queue import document_uid
 from medmost.features.keys import reencrypt, rotation
 from medmost.features.keys.key_file import KeyFile
 from medmost.features.state.restore import restore_state
@@ -101,7 +101,7 @@ def app_of(here: Town, folder: Path, reference: str = "file:medmost.key") -> Any
         database=here.database,
         engine=here.engine,
         config=config,
-        changing_keys=asyncio.Lock(),
+        key_rotation_lock=asyncio.Lock(),
     )
 
 
@@ -159,7 +159,7 @@ def old_key_leftovers(tx: Any, old_cipher: Cipher, new_cipher: Cipher) -> list[s
     for table in reencrypt.TABLES:
         for column in table.bodies:
             bodies = tx.execute(f"SELECT {column} FROM {table.table} WHERE {column} IS NOT NULL")  # noqa: S608
-            leftovers += [f"{table.table}.{column}" for (body,) in bodies if not new_cipher.is_present(body)]
+            leftovers += [f"{table.table}.{column}" for (body,) in bodies if not new_cipher.is_current(body)]
     old_indexes = {old_cipher.blind("patient", number) for number in (ANNA, BORIS, CLARA)}
     old_indexes |= {old_cipher.blind("account", f"oid-{number}") for number in (ANNA, BORIS)}
     old_indexes |= {
@@ -241,7 +241,9 @@ async def test_rotation_survives_a_kill_at_every_step(tmp_path: Path) -> None:
                 lambda tx: old_key_leftovers(tx, Cipher(MASTER), here.context.cipher)
             )
             assert leftovers == [], done
-            assert await here.database.read(key_ring.openers) == [LocalKey(key_of(folder)).name], done
+            assert await here.database.read(key_ring.master_key_names) == [LocalKey(key_of(folder)).name], (
+                done
+            )
         assert key_of(folder) != MASTER
         with pytest.raises(Fatal) as raised:
             async with town(folder):
@@ -273,7 +275,7 @@ async def test_document_names_survive_rotation(tmp_path: Path) -> None:
     async with town(tmp_path, systems=systems) as here:
 
         def name() -> str:
-            return file_name(here.context, 7, 1, b"file")
+            return document_uid(here.context, 7, 1, b"file")
 
         before = name()
         for _ in range(2):
@@ -315,8 +317,8 @@ async def test_new_key_can_come_from_another_source(tmp_path: Path) -> None:
     for master, openers in ((MASTER, 2), (next_key, 1)):
         async with town(tmp_path, systems=systems, master=master) as here:
             assert await here.database.read(lambda tx: snapshot(tx, here.context.cipher)) == before
-            await here.database.write(lambda tx: key_ring.settle(tx, here.context.cipher))
-            assert len(await here.database.read(key_ring.openers)) == openers
+            await here.database.write(lambda tx: key_ring.finish_rotation(tx, here.context.cipher))
+            assert len(await here.database.read(key_ring.master_key_names)) == openers
     with pytest.raises(Fatal, match="another key"):
         async with town(tmp_path, systems=systems):
             pass
@@ -417,7 +419,7 @@ async def test_backup_from_before_rotation_is_restored(tmp_path: Path) -> None:
             [],
         )
         assert here.context.cipher.marked(mark) == (3, 1)
-        assert await here.database.read(key_ring.openers) == [LocalKey(key_of(tmp_path)).name]
+        assert await here.database.read(key_ring.master_key_names) == [LocalKey(key_of(tmp_path)).name]
 
 
 async def test_file_copy_of_a_running_database_is_restored_completely(tmp_path: Path) -> None:

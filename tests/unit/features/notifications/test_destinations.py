@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from medmost.features.notifications.destinations import ANYWHERE, Destinations, Forbidden
+from medmost.features.notifications.destinations import PUBLIC_HOSTS, Destinations, Forbidden
 from medmost.features.notifications.sender import apprise_send
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
@@ -73,7 +73,7 @@ def server(
 
 
 async def send(
-    url: str, destinations: Destinations = ANYWHERE, *, entered: bool = True, unchecked: bool = False
+    url: str, destinations: Destinations = PUBLIC_HOSTS, *, entered: bool = True, unchecked: bool = False
 ) -> bool:
     with destinations.watch(entered=entered, unchecked=unchecked):
         return await apprise_send(url, "Проверка", "Текст")
@@ -98,7 +98,7 @@ async def send(
 )
 def test_private_address_from_the_console_is_rejected(url: str) -> None:
     with pytest.raises(Forbidden):
-        ANYWHERE.check(url)
+        PUBLIC_HOSTS.check(url)
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ def test_private_address_from_the_console_is_rejected(url: str) -> None:
     ],
 )
 def test_public_urls_and_local_syslog_are_accepted(url: str) -> None:
-    ANYWHERE.check(url)
+    PUBLIC_HOSTS.check(url)
 
 
 def test_host_allowlist_rejects_all_other_hosts() -> None:
@@ -133,7 +133,7 @@ def test_host_allowlist_rejects_all_other_hosts() -> None:
 async def test_dns_rebinding_to_a_private_address_is_blocked(names: dict[str, str]) -> None:
     with server() as (port, requests):
         url = f"json://hooks.example.org:{port}/x"
-        ANYWHERE.check(url)
+        PUBLIC_HOSTS.check(url)
         names["hooks.example.org"] = HERE
         assert not await send(url)
         assert requests == []
@@ -155,7 +155,7 @@ async def test_configured_and_legacy_addresses_still_work() -> None:
         assert not await send(f"json://{HERE}:{port}/before", Destinations(hosts=()), unchecked=True)
     assert requests == ["/file", "/before"]
     for address in ("169.254.169.254", "::ffff:169.254.169.254"):
-        assert not ANYWHERE.allows(address, unchecked=True)
+        assert not PUBLIC_HOSTS.allows(address, unchecked=True)
 
 
 @pytest.mark.parametrize("entered", [True, False])

@@ -101,7 +101,7 @@ def test_restored_record_does_not_rejoin_its_previous_patient(bench: Bench) -> N
 
 def test_record_of_an_erased_patient_gets_no_pair(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     """rule: erased-stays-out"""
-    monkeypatch.setattr(CIPHER, "erased", frozenset({CIPHER.erased_mark(patient_index(CIPHER, STRANGER))}))
+    monkeypatch.setattr(CIPHER, "erased", frozenset({CIPHER.erasure_marker(patient_index(CIPHER, STRANGER))}))
     bench.enter(G, STRANGER)
     bench.sees(G)
     assert refs(bench) == []

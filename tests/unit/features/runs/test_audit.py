@@ -17,14 +17,20 @@ from medmost.domain.errors import Transient
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Fields, Observation, Reading, Side
 from medmost.features.runs.audit.digest import Digester, RecordDigest
-from medmost.features.runs.audit.known_state import KnownPair, belongs_nowhere, excuse, is_former, named
-from medmost.features.runs.audit.scan import one_ahead
+from medmost.features.runs.audit.known_state import (
+    KnownPair,
+    cannot_be_created,
+    explain_difference,
+    is_replaced,
+    refine_finding_type,
+)
+from medmost.features.runs.audit.scan import prefetch_pages
 from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
-from medmost.features.runs.audit.scratch_db import NotesDb
+from medmost.features.runs.audit.scratch_db import ScratchDb
 from medmost.features.runs.audit.sql_compare import Comparison, Judged
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Page
-from medmost.systems.error_mapping import lost
+from medmost.systems.error_mapping import lost_response_error
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
@@ -51,7 +57,7 @@ def digest_of(digester: Digester, ref: str, fields: Fields, version: int = 1) ->
 
 @contextmanager
 def open_comparison(digester: Digester) -> Iterator[Comparison]:
-    with NotesDb(memory=128) as notes_db:
+    with ScratchDb(memory=128) as notes_db:
         yield Comparison(notes_db, digester)
 
 
@@ -67,7 +73,7 @@ def compare(
         comparison.add(G, [digest_of(digester, ref, fields) for ref, fields in gosuslugi.items()])
         comparison.add(E, [digest_of(digester, ref, fields) for ref, fields in emias.items()])
         comparison.judge()
-        return comparison.settled(), [judged for batch in comparison.unsettled() for judged in batch]
+        return comparison.settled(), [judged for batch in comparison.mismatches() for judged in batch]
 
 
 # ---------------------------------------------------------------- digests
@@ -140,7 +146,7 @@ def test_past_slot_is_expired():
             comparison.add(E, [digest_of(digester, "s", slot)])
             comparison.judge(now)
             assert comparison.records() == {(E, account): 1}
-            assert len(list(comparison.unsettled())) == (account == "live")
+            assert len(list(comparison.mismatches())) == (account == "live")
 
 
 # ---------------------------------------------------------------- matching records
@@ -176,7 +182,7 @@ def test_later_tombstone_removes_a_record():
         comparison.add(G, [digest_of(digester, "g", POLICY), tombstone])
         comparison.judge()
         assert comparison.settled() == {}
-        assert list(comparison.unsettled()) == []
+        assert list(comparison.mismatches()) == []
 
 
 def test_two_records_with_one_key_are_duplicates():
@@ -195,7 +201,7 @@ def test_invalid_record_is_reported_with_its_counterpart():
         comparison.add(G, [digest_of(digester, "g", POLICY)])
         comparison.add(E, [invalid])
         comparison.judge()
-        (judged,) = next(comparison.unsettled())
+        (judged,) = next(comparison.mismatches())
     assert (judged.what, judged.refs) == ("invalid", {G: "g", E: "e"})
 
 
@@ -239,7 +245,7 @@ def test_a_record_without_its_parent_is_an_orphan():
     references = bytes(32)
     schedules, slots = (Digester(KINDS[name], None, references) for name in ("schedule", "slot"))
     slot = {"schedule_id": "1", "starts_at": "2031-11-23T10:00:00+03:00"}
-    with NotesDb(memory=128) as notes_db:
+    with ScratchDb(memory=128) as notes_db:
         parents = Comparison(notes_db, schedules)
         parents.add(E, [digest_of(schedules, "s1", {"schedule_id": "1"})])
         parents.judge()
@@ -251,7 +257,7 @@ def test_a_record_without_its_parent_is_an_orphan():
 
 
 def test_spill_directory_is_private_and_removed_afterward():
-    with NotesDb(memory=128) as notes_db:
+    with ScratchDb(memory=128) as notes_db:
         assert stat.S_IMODE(notes_db.folder.stat().st_mode) == 0o700
     assert not notes_db.folder.exists()
 
@@ -260,7 +266,7 @@ def test_unchanged_records_are_recalled_from_the_cache(tmp_path: Path):
     path, digester = tmp_path / "notes.db", Digester(KINDS["policy"], bytes(32))
     numbers = [f"{number:016}" for number in range(50)]
     for turn in range(2):
-        with NotesDb(128, path) as notes_db:
+        with ScratchDb(128, path) as notes_db:
             comparison = Comparison(notes_db, digester, name="a", passing=False)
             docs = {
                 number: digester.document({"n": number, "v": turn if number == numbers[7] else 0})
@@ -282,7 +288,7 @@ def test_unchanged_records_are_recalled_from_the_cache(tmp_path: Path):
 def test_corrupted_cache_is_recreated(tmp_path: Path):
     path = tmp_path / "notes.db"
     path.write_bytes(b"no database" * 1000)
-    with NotesDb(128, path) as notes_db:
+    with ScratchDb(128, path) as notes_db:
         assert not Comparison(notes_db, Digester(KINDS["policy"], bytes(32)), name="a", passing=False).notes
 
 
@@ -293,53 +299,61 @@ def known_pair(state: str = "level", *conflicts: str) -> KnownPair:
 
 @pytest.mark.parametrize("state", ["foreign", "refused", "ambiguous", "quarantined"])
 def test_states_under_review_explain_any_difference(state: str):
-    assert excuse(KINDS["policy"], "differing", ["phone"], known_pair(state)) == (state, [])
+    assert explain_difference(KINDS["policy"], "differing", ["phone"], known_pair(state)) == (state, [])
 
 
 def test_invalid_state_explains_only_an_invalid_record():
-    assert excuse(KINDS["policy"], "invalid", ["phone"], known_pair("invalid")) == ("invalid", [])
-    assert excuse(KINDS["policy"], "missing_at_emias", [], known_pair("invalid")) == (None, [])
-    assert excuse(KINDS["policy"], "differing", ["phone"], known_pair("invalid")) == (None, ["phone"])
+    assert explain_difference(KINDS["policy"], "invalid", ["phone"], known_pair("invalid")) == ("invalid", [])
+    assert explain_difference(KINDS["policy"], "missing_at_emias", [], known_pair("invalid")) == (None, [])
+    assert explain_difference(KINDS["policy"], "differing", ["phone"], known_pair("invalid")) == (
+        None,
+        ["phone"],
+    )
 
 
 @pytest.mark.parametrize("state", ["level", "behind", "closed"])
 def test_other_states_explain_no_difference(state: str):
-    assert excuse(KINDS["policy"], "differing", ["phone"], known_pair(state)) == (None, ["phone"])
+    assert explain_difference(KINDS["policy"], "differing", ["phone"], known_pair(state)) == (None, ["phone"])
 
 
 def test_record_whose_document_waits_for_a_signature_is_known() -> None:
     waiting = msgspec.structs.replace(known_pair("behind"), delivering=True, reasons=frozenset({"signature"}))
     result = with_channels(MAPPINGS, {"result": "remd"})["result"].kind
-    assert excuse(result, "missing_at_gosuslugi", [], waiting) == ("document", [])
-    assert excuse(KINDS["result"], "missing_at_gosuslugi", [], waiting) == (None, [])
+    assert explain_difference(result, "missing_at_gosuslugi", [], waiting) == ("document", [])
+    assert explain_difference(KINDS["result"], "missing_at_gosuslugi", [], waiting) == (None, [])
 
 
 def test_conflict_explains_only_its_field():
-    result = excuse(KINDS["policy"], "differing", ["phone", "sex"], known_pair("conflict", "sex"))
+    result = explain_difference(KINDS["policy"], "differing", ["phone", "sex"], known_pair("conflict", "sex"))
     assert result == (None, ["phone"])
-    assert excuse(KINDS["policy"], "differing", ["sex"], known_pair("conflict", "sex")) == ("conflict", [])
+    assert explain_difference(KINDS["policy"], "differing", ["sex"], known_pair("conflict", "sex")) == (
+        "conflict",
+        [],
+    )
 
 
 def test_clinical_conflict_explains_the_entire_record():
-    result = excuse(KINDS["visit"], "differing", ["status", "room"], known_pair("conflict", "status"))
+    result = explain_difference(
+        KINDS["visit"], "differing", ["status", "room"], known_pair("conflict", "status")
+    )
     assert result == ("conflict", [])
 
 
 def test_record_without_a_pair_is_not_explained():
-    assert excuse(KINDS["policy"], "missing_at_emias", [], None) == (None, [])
+    assert explain_difference(KINDS["policy"], "missing_at_emias", [], None) == (None, [])
 
 
 def test_one_way_records_missing_from_the_source_are_foreign():
-    assert belongs_nowhere(KINDS["slot"], E)
-    assert not belongs_nowhere(KINDS["slot"], G)
-    assert not belongs_nowhere(KINDS["policy"], E)
-    assert belongs_nowhere(KINDS["request"], G)
+    assert cannot_be_created(KINDS["slot"], E)
+    assert not cannot_be_created(KINDS["slot"], G)
+    assert not cannot_be_created(KINDS["policy"], E)
+    assert cannot_be_created(KINDS["request"], G)
 
 
 def test_replaced_visit_is_detected():
-    assert is_former(KINDS["visit"], E, "old", known_pair())
-    assert not is_former(KINDS["visit"], E, "e", known_pair())
-    assert not is_former(KINDS["policy"], E, "old", known_pair())
+    assert is_replaced(KINDS["visit"], E, "old", known_pair())
+    assert not is_replaced(KINDS["visit"], E, "e", known_pair())
+    assert not is_replaced(KINDS["policy"], E, "old", known_pair())
 
 
 # ---------------------------------------------------------------- reporting
@@ -359,10 +373,10 @@ def test_keys_that_identify_a_patient_are_masked(kind: str, fields: Fields, show
 
 def test_difference_without_a_version_change_is_reported_as_neither_changed():
     versions: dict[Side, int | None] = {G: 1, E: 1}
-    assert named("differing", versions, known_pair()) == "neither_changed"
-    assert named("differing", {G: 2, E: 1}, known_pair()) == "differing"
-    assert named("differing", versions, known_pair("behind")) == "differing"
-    assert named("missing_at_emias", versions, known_pair()) == "missing_at_emias"
+    assert refine_finding_type("differing", versions, known_pair()) == "neither_changed"
+    assert refine_finding_type("differing", {G: 2, E: 1}, known_pair()) == "differing"
+    assert refine_finding_type("differing", versions, known_pair("behind")) == "differing"
+    assert refine_finding_type("missing_at_emias", versions, known_pair()) == "missing_at_emias"
 
 
 def test_known_differences_leave_a_report_healthy():
@@ -379,7 +393,7 @@ def test_thread_count_is_limited_by_memory_and_cores(
     monkeypatch, cores: int, memory: int, threads: int
 ) -> None:
     monkeypatch.setattr(os, "cpu_count", lambda: cores)
-    with NotesDb(memory) as notes_db:
+    with ScratchDb(memory) as notes_db:
         assert int(notes_db.run("SELECT current_setting('threads')").fetchone()[0]) == threads
 
 
@@ -392,7 +406,7 @@ async def test_next_page_is_prefetched_during_comparison() -> None:
             yield Page((), {"page": number})
 
     progress = []
-    async for page in one_ahead(pages()):
+    async for page in prefetch_pages(pages()):
         await asyncio.sleep(0)
         progress.append((page.cursor["page"], len(requested)))
     assert progress == [(0, 2), (1, 3), (2, 3)]
@@ -401,7 +415,7 @@ async def test_next_page_is_prefetched_during_comparison() -> None:
 async def test_page_error_is_propagated() -> None:
     async def pages() -> AsyncIterator[Page]:
         yield Page((), {})
-        raise lost(G, "timeout")
+        raise lost_response_error(G, "timeout")
 
     with pytest.raises(Transient):
-        assert [page async for page in one_ahead(pages())]
+        assert [page async for page in prefetch_pages(pages())]

@@ -12,7 +12,7 @@ import pytest
 
 from medmost.config.settings import Audit
 from medmost.features.runs import store as runs
-from medmost.features.runs.progress import tell_of_standstill
+from medmost.features.runs.progress import report_stall
 from medmost.features.runs.scheduler import schedule_audit
 from medmost.store.history import events, journal
 from support.memory.app import empty_state
@@ -30,17 +30,17 @@ def tx() -> Iterator[sqlite3.Connection]:
 def test_runs_are_taken_in_request_order(tx: sqlite3.Connection) -> None:
     first = runs.ask(tx, "audit", "anna", {"kind": "policy"}, 10.0)
     runs.ask(tx, "audit", "boris", {}, 11.0)
-    run = runs.take(tx, "audit", 12.0)
+    run = runs.claim(tx, "audit", 12.0)
     assert run is not None
     assert (run.id, run.actor, run.wish, run.state) == (first, "anna", {"kind": "policy"}, "running")
-    assert runs.take(tx, "migration", 12.0) is None
+    assert runs.claim(tx, "migration", 12.0) is None
 
 
 def test_run_without_progress_is_marked_lost(tx: sqlite3.Connection) -> None:
-    id_ = runs.begin(tx, "migration", "", {}, 0.0)
-    runs.beat(tx, id_, runs.Progress(steps={"policy emias": [5, None]}), 100.0)
-    assert runs.lose(tx, 100.0 + runs.GIVEN_UP - 1) == 0
-    assert runs.lose(tx, 100.0 + runs.GIVEN_UP + 1) == 1
+    id_ = runs.start(tx, "migration", "", {}, 0.0)
+    runs.save_progress(tx, id_, runs.Progress(steps={"policy emias": [5, None]}), 100.0)
+    assert runs.mark_stalled_lost(tx, 100.0 + runs.LOST_AFTER_SECONDS - 1) == 0
+    assert runs.mark_stalled_lost(tx, 100.0 + runs.LOST_AFTER_SECONDS + 1) == 1
     run = runs.one(tx, id_)
     assert run is not None
     assert (run.state, run.progress.steps) == ("lost", {"policy emias": [5, None]})
@@ -50,7 +50,7 @@ def test_old_reports_are_deleted_but_their_summaries_remain(
     tx: sqlite3.Connection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(runs, "MOST_REPORTS", 2)
-    ids = [runs.begin(tx, "audit", "", {}, float(at)) for at in range(4)]
+    ids = [runs.start(tx, "audit", "", {}, float(at)) for at in range(4)]
     for id_ in ids:
         runs.end(tx, id_, "done", {"findings": id_}, {"kinds": {"policy": id_}}, 10.0 + id_)
     assert [runs.report(tx, id_) for id_ in ids] == [
@@ -80,10 +80,10 @@ def test_schedule_requests_one_audit_per_window(tx: sqlite3.Connection) -> None:
 
 
 def test_stall_is_reported_once_and_cleared_by_progress(tx: sqlite3.Connection) -> None:
-    id_ = runs.begin(tx, "migration", "", {}, 0.0)
-    for now in (10.0, runs.STILL + 1, runs.STILL + 2):
-        tell_of_standstill(tx, now)
+    id_ = runs.start(tx, "migration", "", {}, 0.0)
+    for now in (10.0, runs.STALLED_AFTER_SECONDS + 1, runs.STALLED_AFTER_SECONDS + 2):
+        report_stall(tx, now)
     assert [event[2] for event in events.events_after(tx, 0)] == ["still"]
-    runs.beat(tx, id_, runs.Progress(), runs.STILL + 3)
-    tell_of_standstill(tx, runs.STILL + 4)
+    runs.save_progress(tx, id_, runs.Progress(), runs.STALLED_AFTER_SECONDS + 3)
+    report_stall(tx, runs.STALLED_AFTER_SECONDS + 4)
     assert [event[2] for event in events.events_after(tx, 0)] == ["still", "still-ok"]

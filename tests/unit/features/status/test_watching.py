@@ -12,9 +12,14 @@ import pytest
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.features.status.live_counts import quantile
-from medmost.i18n.journal_entries import story_of
+from medmost.i18n.journal_entries import record_history
 from medmost.store.history import journal, throughput
-from medmost.store.history.throughput import COARSE, FINE_FOR, STEP, Throughput
+from medmost.store.history.throughput import (
+    BUCKET_SECONDS,
+    COARSE_BUCKET_SECONDS,
+    FINE_RETENTION_SECONDS,
+    Throughput,
+)
 from support.memory.app import Town, town
 from support.memory.records import TickingClock
 
@@ -63,15 +68,15 @@ def test_quantile_returns_the_bucket_bound() -> None:
 
 async def test_old_intervals_are_downsampled(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        now = here.context.clock.now() // COARSE * COARSE
-        old = int(now - FINE_FOR - 2 * COARSE)
-        counts = {(old + STEP * number, "emias", 0.5): 1 for number in range(5)} | {
+        now = here.context.clock.now() // COARSE_BUCKET_SECONDS * COARSE_BUCKET_SECONDS
+        old = int(now - FINE_RETENTION_SECONDS - 2 * COARSE_BUCKET_SECONDS)
+        counts = {(old + BUCKET_SECONDS * number, "emias", 0.5): 1 for number in range(5)} | {
             (int(now), "emias", 0.5): 7
         }
         await here.database.write(lambda tx: throughput.add(tx, counts))
         for _ in range(2):
             await here.database.write(lambda tx: throughput.downsample(tx, now))
-        rows = await here.database.read(lambda tx: throughput.since(tx, 0, STEP))
+        rows = await here.database.read(lambda tx: throughput.since(tx, 0, BUCKET_SECONDS))
         assert rows == [(old, "emias", 0.5, 5), (int(now), "emias", 0.5, 7)]
 
 
@@ -81,9 +86,9 @@ async def test_one_trace_id_links_the_read_to_the_write(tmp_path: Path) -> None:
         await here.settles()
         (pair,) = await here.database.read(lambda tx: [row[0] for row in tx.execute("SELECT id FROM pair")])
         entries = await here.database.read(
-            lambda tx: [orjson.loads(entry) for entry in journal.story(tx, pair)]
+            lambda tx: [orjson.loads(entry) for entry in journal.pair_history(tx, pair)]
         )
-        steps = story_of(entries, pair, "ru")
+        steps = record_history(entries, pair, "ru")
         write_step = next(step for step in steps if step.tone == "carried")
         same = [step.what for step in reversed(steps) if step.way == write_step.way]
         assert write_step.way

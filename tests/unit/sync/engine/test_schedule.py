@@ -158,7 +158,7 @@ async def test_one_of_many_processes_holds_polling_lease(tmp_path: Path) -> None
 
         async def acquire(holder: str, now: float, token: int | None = None) -> int | None:
             return await here.database.write(
-                lambda tx: leader.take_lease(tx, "poll.emias", holder, now, 180, token)
+                lambda tx: leader.acquire_lease(tx, "poll.emias", holder, now, 180, token)
             )
 
         assert await acquire("one", 0) == 1
@@ -174,7 +174,7 @@ async def test_one_of_many_processes_holds_polling_lease(tmp_path: Path) -> None
 
 async def test_clock_set_back_does_not_block_lease_takeover(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
-        take = partial(leader.take_lease, name="poll.emias", seconds=LEASE_SECONDS)
+        take = partial(leader.acquire_lease, name="poll.emias", seconds=LEASE_SECONDS)
         assert await here.database.write(partial(take, holder="one", now=7200.0)) == 1
         assert await here.database.read(lambda tx: leader.count_leases(tx, "poll.", 7200.0)) == 1
         assert await here.database.read(lambda tx: leader.count_leases(tx, "poll.", 3600.0)) == 0
@@ -191,7 +191,9 @@ class Rival:
 
     async def leads(self) -> bool:
         self._clock.at += self._silence if self.refused else 0.0
-        take = partial(leader.take_lease, name="poll.emias", holder="rival", now=self._clock.at, seconds=60)
+        take = partial(
+            leader.acquire_lease, name="poll.emias", holder="rival", now=self._clock.at, seconds=60
+        )
         self.refused.append(await self._here.database.write(take) is None)
         return await self.own.leads()
 

@@ -12,7 +12,7 @@ import aiohttp
 import pytest
 from aiohttp.test_utils import unused_port
 
-from medmost.bootstrap import counting_passes
+from medmost.bootstrap import poll_metrics_callback
 from medmost.config import load_config, write_defaults
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
@@ -204,7 +204,7 @@ async def test_metrics_server_waits_for_its_port(tmp_path: Path, monkeypatch: py
 
 async def test_each_polling_cycle_is_timed() -> None:
     metrics = Metrics(["visit"])
-    count = counting_passes(metrics)
+    count = poll_metrics_callback(metrics)
     for error, outcome in (
         (None, "done"),
         (Transient("MM-SYS-DOWN", "", ""), "transient"),

@@ -338,7 +338,7 @@ def test_release_is_reported_and_records_are_merged_again(bench: Bench, begun: l
     assert entry(bench)["drift-ended"] == "emias policy phone ivanov, emias policy fax ivanov"
     assert (open_findings(bench), bench.context.watch.held, bench.context.watch.back) == ([], {}, {})
     assert events(bench) == [("drift", "MM-DRIFT-LOST"), ("drift-ok", "MM-DRIFT-LOST")]
-    assert begun == [(E, "policy", "phone", found_at - drift.UNNOTICED)]
+    assert begun == [(E, "policy", "phone", found_at - drift.DETECTION_DELAY_SECONDS)]
 
 
 def test_hold_released_within_its_page_raises_no_alert(bench: Bench, begun: list[tuple[Any, ...]]) -> None:

@@ -191,7 +191,7 @@ def test_result_reassigned_to_erased_patient_is_not_stored(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """rule: erased-stays-out"""
-    monkeypatch.setattr(CIPHER, "erased", frozenset({CIPHER.erased_mark(patient_index(CIPHER, STRANGER))}))
+    monkeypatch.setattr(CIPHER, "erased", frozenset({CIPHER.erasure_marker(patient_index(CIPHER, STRANGER))}))
     fields = bench.people.fresh("result", NUMBER)
     for version, patient in ((1, NUMBER), (2, STRANGER), (3, STRANGER)):
         doc = bench.people.document("result", E, fields | {"policy_number": patient})
@@ -292,7 +292,7 @@ def start_double_entry(bench: Bench, kind: str) -> None:
         trial = Trial(
             kind=kind, round=1, began_at=at, began_by="", mapping="", profile="{}", digest="", stage_at=at
         )
-        trials.keep(tx, trial)
+        trials.save(tx, trial)
 
     bench.database.do(begin)
 
@@ -305,7 +305,7 @@ def test_late_copy_is_not_counted_as_second_entry(bench: Bench) -> None:
     bench.to(task, "write", before=False)
     start_double_entry(bench, "visit")
     bench.hears(bench.portals[E].seen("visit", *bench.portals[E].refs("visit")))
-    assert bench.database.look(lambda tx: comparisons.how_many(tx, ["visit"])) == {}
+    assert bench.database.look(lambda tx: comparisons.count_by_verdict(tx, ["visit"])) == {}
 
 
 def test_visit_read_after_linking_is_not_a_new_entry(bench: Bench) -> None:
@@ -318,7 +318,7 @@ def test_visit_read_after_linking_is_not_a_new_entry(bench: Bench) -> None:
     compared = []
     for item in (*known, msgspec.structs.replace(visit(bench, E, "1", STRANGER, room="7"), version=2)):
         bench.hears(item)
-        compared.append(len(bench.database.look(lambda tx: comparisons.standing_of(tx, 1))))
+        compared.append(len(bench.database.look(lambda tx: comparisons.unresolved_for_pair(tx, 1))))
     assert compared == [0, 0, 1]
 
 

@@ -94,7 +94,7 @@ def stored_rows(folder: Path, pages: list[list[Observation]]) -> dict[str, list[
             digest="",
             stage_at=1.0,
         )
-        trials.keep(tx, trial)
+        trials.save(tx, trial)
         for patient in set(PATIENTS) - {STRANGER}:
             links.add(
                 tx,

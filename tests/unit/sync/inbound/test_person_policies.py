@@ -404,7 +404,7 @@ def test_link_not_chosen_among_several_extends(work: UnitOfWork) -> None:
     assert patients.relation(work.tx, other, own) != "beside"
 
 
-@pytest.mark.parametrize("look", [patients.group, policy_checks.hurry_patient])
+@pytest.mark.parametrize("look", [patients.group, policy_checks.expedite_patient])
 def test_patient_lookup_uses_index(work: UnitOfWork, look: Any) -> None:
     asked: list[str] = []
     work.tx.set_trace_callback(asked.append)  # type: ignore[attr-defined]  # SQLite only

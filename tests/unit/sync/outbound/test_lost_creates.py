@@ -14,7 +14,7 @@ from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.store.records import deliveries
 from medmost.store.transaction import Transaction
-from medmost.systems.error_mapping import limited
+from medmost.systems.error_mapping import rate_limit_error
 from support.memory.app import HandClock, Town, town
 
 ORGANIZATION = {rule.name: rule.example for rule in load_mappings()["organization"].rule.fields}
@@ -84,7 +84,7 @@ async def test_failed_request_is_retried_however_long_others_took(tmp_path: Path
         clock.at += 4
         writes.append(clock.at)
         if len(writes) == 20:
-            raise limited(Side.GOSUSLUGI, 5.0)
+            raise rate_limit_error(Side.GOSUSLUGI, 5.0)
 
     writes: list[float] = []
     async with town(tmp_path, clock=clock, in_flight=1) as here:

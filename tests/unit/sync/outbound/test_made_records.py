@@ -12,7 +12,7 @@ import pytest
 from medmost.domain.record import Observation, Side
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.systems.contract import Write
-from medmost.systems.error_mapping import lost
+from medmost.systems.error_mapping import lost_response_error
 from support.memory.app import HandClock, Town, town
 from support.memory.visits import ANNA, anna_arrives, pass_minutes, visit
 
@@ -74,7 +74,7 @@ async def test_slot_rebooked_before_create_response(tmp_path: Path, side: Side, 
             rebooked = system.seen("visit", system.put("visit", visit(side, ANNA)))
             await receive_webhook(here, rebooked)
             if not answered:
-                raise lost(side, "no answer")
+                raise lost_response_error(side, "no answer")
             return answer
 
         first_write(here, side, cancel)

@@ -11,7 +11,7 @@ from medmost.domain.record import Side
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.sync.pairs.waits import MAX_TEMPORARY_ATTEMPTS
 from medmost.systems.contract import Write
-from medmost.systems.error_mapping import lost
+from medmost.systems.error_mapping import lost_response_error
 from support.memory.app import HandClock, Town, mappings, town
 from support.memory.visits import ANNA, anna_arrives, pass_minutes, visit
 
@@ -135,7 +135,7 @@ async def test_slot_of_unapplied_create_is_free(tmp_path: Path) -> None:
         write = here.emias.write
 
         async def no_response(_: Write) -> Any:
-            raise lost(E, "no answer")
+            raise lost_response_error(E, "no answer")
 
         here.emias.write = no_response  # type: ignore[method-assign]
         removed = here.gosuslugi.put("visit", visit(G, ANNA))
@@ -160,7 +160,7 @@ async def test_slot_of_deleted_visit_is_free(tmp_path: Path) -> None:
         sends = {side: system.write for side, system in here.systems.items()}
 
         async def no_response(_: Write) -> Any:
-            raise lost(E, "no answer")
+            raise lost_response_error(E, "no answer")
 
         for system in here.systems.values():
             system.write = no_response  # type: ignore[method-assign]

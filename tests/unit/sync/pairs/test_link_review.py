@@ -26,7 +26,7 @@ from medmost.features.pairs.schemas import ReleasePair
 from medmost.features.pairs.service import release_pair
 from medmost.store.records import links, pairs
 from medmost.sync.pairs.link_review import report_death
-from medmost.systems.gosuslugi.policy_holders import Holder, Policy
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import HandClock, Town, town
 from support.memory.patients import document, result, results
 
@@ -99,7 +99,9 @@ class Clinic:
     async def choice(
         self, person: dict[str, Any], number: str, account: str = "1", *, child: bool = False
     ) -> Choice:
-        holder = Holder(oid=account, child=child, policies=(Policy(number=number, verified=True),), **person)
+        holder = EsiaPolicyHolder(
+            oid=account, child=child, policies=(Policy(number=number, verified=True),), **person
+        )
         (choice,) = await self.here.database.read(lambda tx: choices_of(tx, self.here.context, [holder]))
         return choice
 

@@ -9,12 +9,12 @@ import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Fields
-from medmost.files.validation import understood
-from medmost.files.yaml_source import FileCodes, Located
+from medmost.files.validation import validate_file
+from medmost.files.yaml_source import FileCodes, YamlSource
 from medmost.mapping.language import Title, Word
 
-FILE = FileCodes("MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", ("редакции", "edition"))
-OURS = Path(__file__).parent / "documents"
+FILE_ERROR_CODES = FileCodes("MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", ("редакции", "edition"))
+BUILTIN_EDITIONS_DIR = Path(__file__).parent / "documents"
 TEMPLATE = "document.xml"
 
 
@@ -37,9 +37,9 @@ class Edition(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     folders: Sequence[Path] = ()
 
     @property
-    def shipped(self) -> bool:
+    def is_builtin(self) -> bool:
         """Whether the edition uses only built-in files, without local overrides."""
-        return all(folder.is_relative_to(OURS) for folder in self.folders)
+        return all(folder.is_relative_to(BUILTIN_EDITIONS_DIR) for folder in self.folders)
 
     def fits(self, kind: str, fields: Fields) -> bool:
         """Return whether this edition applies to a record."""
@@ -62,7 +62,7 @@ def load_editions(own: Path | None = None) -> dict[str, Edition]:
     Raises:
         Fatal MM-DOC-TEMPLATE: An edition is invalid. The message names the file, the line and the cause.
     """
-    roots = [root for root in (own, OURS) if root is not None and root.is_dir()]
+    roots = [root for root in (own, BUILTIN_EDITIONS_DIR) if root is not None and root.is_dir()]
     numbers = sorted({folder.name for root in roots for folder in root.iterdir() if folder.is_dir()})
     return {number: _load(number, roots) for number in numbers}
 
@@ -73,7 +73,7 @@ def _load(number: str, roots: Sequence[Path]) -> Edition:
         directory = roots[0] / number
         ru, en = f"{directory}: нет файла edition.yaml", f"{directory}: edition.yaml is missing"
         raise Fatal("MM-DOC-TEMPLATE", ru, en)
-    edition = understood(Located(files[0], FILE), Edition)
+    edition = validate_file(YamlSource(files[0], FILE_ERROR_CODES), Edition)
     folders = tuple(folder for root in roots for folder in (root / number, root) if folder.is_dir())
     return msgspec.structs.replace(edition, number=number, folders=folders)
 

@@ -25,7 +25,7 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     record: Mapping[str, Any] = {}  # all fields of the source record, for custom templates
 
 
-class FileHead(msgspec.Struct, frozen=True):
+class DocumentHeader(msgspec.Struct, frozen=True):
     """The header of a document: its patient, its version and the responsible doctor."""
 
     template_id: str
@@ -38,7 +38,7 @@ class FileHead(msgspec.Struct, frozen=True):
     doctor_name: str
 
 
-def read_head(file: bytes) -> FileHead:
+def read_header(file: bytes) -> DocumentHeader:
     """Parse the document header. Raise ValueError if the file is not a CDA document."""
     try:
         root = _parse(file)
@@ -49,7 +49,7 @@ def read_head(file: bytes) -> FileHead:
         _find(root, "recordTarget/patientRole"),
         _find(root, "legalAuthenticator/assignedEntity"),
     )
-    return FileHead(
+    return DocumentHeader(
         template_id=_attribute(root, "templateId", "root"),
         version=version,
         created=_attribute(root, "effectiveTime", "value"),

@@ -26,12 +26,12 @@ from medmost.features.documents.cda.editions import TEMPLATE, Edition
 from medmost.features.documents.dictionaries.model import Coding, Dictionary
 
 Texts = tuple[str, str]
-CODERS: Final = ("code", "code_of")
+CODE_FUNCTIONS: Final = ("code", "code_of")
 """The template functions that output a dictionary code."""
 _NUMBER: Final = re.compile(r"-?\d+(?:\.\d+)?")
 
 
-class Lack(msgspec.Struct, frozen=True, order=True):
+class DataProblem(msgspec.Struct, frozen=True, order=True):
     """A missing or invalid value that prevents a record from becoming a document.
 
     It contains the field and a readable reason, and never personal data.
@@ -72,19 +72,19 @@ class Value:
     def __hash__(self) -> int:
         return hash(self.path)
 
-    def __iter__(self) -> Iterator[Part]:
+    def __iter__(self) -> Iterator[TemplateSection]:
         """Yield the rows of a list. An empty list is a validation error."""
         if not self.value:
             self.lacks(("нет ни одной строки", "the list is empty"))
         for number, row in enumerate(self.value or ()):
-            yield Part(f"{self.path}[{number}]", row, self._report)
+            yield TemplateSection(f"{self.path}[{number}]", row, self._report)
 
     def lacks(self, reason: Texts) -> None:
         """Record a validation error for this value."""
         self._report(self.path, reason)
 
 
-class Part:
+class TemplateSection:
     """A section of the template data, such as `patient`. An unknown field is a template error."""
 
     def __init__(self, path: str, fields: Mapping[str, Any], report: Callable[[str, Texts], None]) -> None:
@@ -100,7 +100,7 @@ class Document(msgspec.Struct, frozen=True):
     """A rendered file, or the validation errors that prevented rendering."""
 
     body: bytes
-    lacks: tuple[Lack, ...] = ()
+    lacks: tuple[DataProblem, ...] = ()
 
 
 def render(
@@ -118,13 +118,13 @@ def render(
     Raises:
         Fatal MM-DOC-TEMPLATE: The template is invalid.
     """
-    errors: dict[Lack, None] = {}
+    errors: dict[DataProblem, None] = {}
 
     def report(path: str, reason: Texts) -> None:
-        errors[Lack(path.removeprefix("record."), *_with_field_title(path, reason, titles))] = None
+        errors[DataProblem(path.removeprefix("record."), *_with_field_title(path, reason, titles))] = None
 
     coder = _Coder(dictionaries, report)
-    parts: dict[str, Any] = {name: Part(name, fields, report) for name, fields in data.items()}
+    parts: dict[str, Any] = {name: TemplateSection(name, fields, report) for name, fields in data.items()}
     parts["edition"] = {
         "number": edition.number,
         "type": edition.type,
@@ -150,7 +150,7 @@ def codes_used(edition: Edition) -> dict[str, set[str]]:
     try:
         for call in _calls(environment, TEMPLATE, frozenset(), set()):
             literals = [argument.value for argument in call.args if isinstance(argument, Const)]
-            is_coder = isinstance(call.node, Name) and call.node.name in CODERS
+            is_coder = isinstance(call.node, Name) and call.node.name in CODE_FUNCTIONS
             if is_coder and literals and isinstance(literals[0], str):
                 codes = literals[1:] if cast("Name", call.node).name == "code" else []
                 codes_by_oid.setdefault(literals[0], set()).update(map(str, codes))

@@ -14,7 +14,7 @@ from medmost.domain.record import Fields
 from medmost.features.documents.cda.editions import Edition
 from medmost.features.documents.cda.render import Titles
 
-USUAL_SYSTEM: Final = "1.1"
+DEFAULT_SYSTEM_NUMBER: Final = "1.1"
 """The default system and instance numbers in the OIDs that a clinic assigns."""
 _BRANCH: Final = re.compile(r"\.0\.\d+$")
 _REGION: Final = re.compile(r"\.12\.2\.(\d{2})\.")
@@ -51,14 +51,14 @@ class DocumentNumber(msgspec.Struct, frozen=True):
         return f"{self.set}-{self.version}"
 
 
-class Holder(msgspec.Struct, frozen=True):
+class PolicyHolder(msgspec.Struct, frozen=True):
     """The patient of a document: the ID in medmost and the policy fields."""
 
     id: str
     policy: Fields
 
 
-def head_of(oid: str | None) -> str | None:
+def parent_oid(oid: str | None) -> str | None:
     """Return the OID of the organization that a subdivision belongs to."""
     return _BRANCH.sub("", oid) if oid else None
 
@@ -66,7 +66,7 @@ def head_of(oid: str | None) -> str | None:
 def document_data(
     edition: Edition,
     record: Fields,
-    holder: Holder,
+    holder: PolicyHolder,
     organization: Fields | None,
     number: DocumentNumber,
     systems: Mapping[str, str],
@@ -79,7 +79,7 @@ def document_data(
         created: The time at which the document is generated. РЭМД checks it against the validity periods of
             the edition and of the certificates, so it must not be the date of an old record.
     """
-    oid = head_of(record.get("organization_oid"))
+    oid = parent_oid(record.get("organization_oid"))
     clinic = dict(organization or {})
     address, region = str(clinic.get("address") or ""), _REGION.search(f"{oid}.")
     postal_code = _POSTAL_CODE.search(address)
@@ -94,7 +94,7 @@ def document_data(
             "department": department if department != oid else None,
             "region": region[1] if region else None,
             "postal_code": postal_code[0] if postal_code else None,
-            "system": None if oid is None else f"{oid}.100.{systems.get(oid, USUAL_SYSTEM)}",
+            "system": None if oid is None else f"{oid}.100.{systems.get(oid, DEFAULT_SYSTEM_NUMBER)}",
         },
         "document": {
             "set": number.set,

@@ -12,13 +12,13 @@ from medmost.features.documents.dictionaries.schemas import DictionaryRows, List
 from medmost.terminal.execute import ask, finish, perform
 from medmost.terminal.formatting import table
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import out, say
+from medmost.terminal.output import localized, out
 
 if TYPE_CHECKING:
     from medmost.features.documents.dictionaries.model import Dictionary
 
 app = typer.Typer()
-PART_CELLS = 400_000
+MAX_BATCH_CELLS = 400_000
 """The maximum number of cells per batch, which limits the size of a request to the running server."""
 
 
@@ -54,7 +54,7 @@ def _batches(dictionaries: list[Dictionary]) -> Iterator[list[DictionaryRows]]:
     cells = 0
     for dictionary in dictionaries:
         size = len(dictionary.rows) * len(dictionary.columns)
-        if batch and cells + size > PART_CELLS:
+        if batch and cells + size > MAX_BATCH_CELLS:
             yield batch
             batch, cells = [], 0
         cells += size
@@ -80,18 +80,24 @@ def show_loaded(response: list[dict[str, Any]]) -> None:
     for item in response:
         previous = f" ({item['former']})" if item["former"] else ""
         out.print(
-            f"{item['oid']}  {item['version']}{previous}  {say(*labels[item['outcome']])}  {item['name']}"
+            f"{item['oid']}  {item['version']}{previous}  "
+            f"{localized(*labels[item['outcome']])}  {item['name']}"
         )
 
 
 def show(response: list[dict[str, Any]]) -> None:
-    headers = ("OID", say("Название", "Name"), say("Версия", "Version"), say("Строк", "Rows"))
-    output = table(*headers, say("Документы", "Documents"), say("Не хватает", "Missing"))
+    headers = (
+        "OID",
+        localized("Название", "Name"),
+        localized("Версия", "Version"),
+        localized("Строк", "Rows"),
+    )
+    output = table(*headers, localized("Документы", "Documents"), localized("Не хватает", "Missing"))
     for line in response:
         version = line["version"] or "–"
         if line["sample"]:
-            version += say(" (образец)", " (sample)")
-        missing = ", ".join(line["lacks"]) if line["version"] else say("не загружен", "not loaded")
+            version += localized(" (образец)", " (sample)")
+        missing = ", ".join(line["lacks"]) if line["version"] else localized("не загружен", "not loaded")
         used = " ".join(line["used_by"])
         output.add_row(line["oid"], line["name"], version, str(line["size"]), used, missing)
     out.print(output)

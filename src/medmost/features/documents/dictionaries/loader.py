@@ -18,15 +18,15 @@ from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
-Taken = Literal["loaded", "present", "older"]
+ImportOutcome = Literal["loaded", "present", "older"]
 FOLDER = "dictionaries"
 """The configuration subdirectory whose dictionaries are imported at startup, unless already stored."""
 log = structlog.get_logger()
 
 
-def take_in(
+def import_dictionary(
     tx: Transaction, context: Context, dictionary: Dictionary, actor: str, *, older: bool = False
-) -> Taken:
+) -> ImportOutcome:
     """Replace the stored version of a dictionary and return the outcome.
 
     An older version is skipped unless `older` is set. A real dictionary always replaces a sample, and a
@@ -56,7 +56,7 @@ def take_in(
     return "loaded"
 
 
-def take_in_own(tx: Transaction, context: Context, folder: Path) -> None:
+def import_from_config(tx: Transaction, context: Context, folder: Path) -> None:
     """Import the dictionaries from the configuration directory that are not in the database yet.
 
     Raises:
@@ -70,10 +70,10 @@ def take_in_own(tx: Transaction, context: Context, folder: Path) -> None:
     ]
     new_files = [file for file in new_files if file.suffix in (".json", ".csv") and file.name != "index.json"]
     for dictionary in read_dictionaries(sorted(new_files)) if new_files else ():
-        take_in(tx, context, dictionary, "medmost")
+        import_dictionary(tx, context, dictionary, "medmost")
 
 
-class DictionaryShelf:
+class DictionaryCache:
     """An in-memory cache of dictionaries. An entry is reloaded when the stored dictionary changes."""
 
     def __init__(self) -> None:

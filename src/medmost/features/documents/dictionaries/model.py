@@ -32,8 +32,16 @@ COLUMNS: Final[Mapping[str, tuple[str, str]]] = {
 CODES: Final = ("CODE", "ID", "RECID")
 NAMES: Final = ("NAME", "FULLNAME", "NAME_FULL", "SHORTNAME", "TITLE")
 """The default names of the code and name columns. The first name present in a dictionary is used."""
-IN_FORCE: Final = ("ACTUAL", "REL")
-ENDED: Final = ("DATEOUT", "DATE_OUT", "DATA_END", "DATE_END", "DATEEND", "END_DATE", "ДАТА_ОКОНЧАНИЯ")
+ACTIVE_COLUMNS: Final = ("ACTUAL", "REL")
+END_DATE_COLUMNS: Final = (
+    "DATEOUT",
+    "DATE_OUT",
+    "DATA_END",
+    "DATE_END",
+    "DATEEND",
+    "END_DATE",
+    "ДАТА_ОКОНЧАНИЯ",
+)
 """The columns that specify whether a row is still valid, and when it expired."""
 
 
@@ -65,7 +73,7 @@ class Dictionary(msgspec.Struct, frozen=True, dict=True):
     def named(self, name: str) -> list[Coding]:
         """Return the codes with this name, ignoring case and punctuation. Prefer valid codes."""
         rows = self._by_name.get(plain_name(name), [])
-        return [self._coding(row) for row in [row for row in rows if not self.is_over(row)] or rows]
+        return [self._coding(row) for row in [row for row in rows if not self.is_expired(row)] or rows]
 
     def where(self, column: str, value: str) -> list[Coding]:
         """Return the codes of the rows that have `value` in `column`."""
@@ -85,17 +93,17 @@ class Dictionary(msgspec.Struct, frozen=True, dict=True):
         return names.index(column.upper()) if column.upper() in names else None
 
     @cached_property
-    def code_place(self) -> int | None:
+    def code_index(self) -> int | None:
         return self._find_column(0, CODES)
 
     @cached_property
-    def name_place(self) -> int | None:
+    def name_index(self) -> int | None:
         return self._find_column(1, NAMES)
 
-    def is_over(self, row: list[str]) -> bool:
+    def is_expired(self, row: list[str]) -> bool:
         """Return whether a row has expired or is marked as inactive."""
-        flags = [row[index] for name in IN_FORCE if (index := self.place(name)) is not None]
-        end_dates = [row[index] for name in ENDED if (index := self.place(name)) is not None]
+        flags = [row[index] for name in ACTIVE_COLUMNS if (index := self.place(name)) is not None]
+        end_dates = [row[index] for name in END_DATE_COLUMNS if (index := self.place(name)) is not None]
         return any(flag.lower() in ("0", "false", "нет") for flag in flags) or any(end_dates)
 
     def _find_column(self, position: int, default_names: tuple[str, ...]) -> int | None:
@@ -105,22 +113,22 @@ class Dictionary(msgspec.Struct, frozen=True, dict=True):
     @cached_property
     def _by_code(self) -> dict[str, list[str]]:
         """The rows by code. If two rows have the same code, the valid row takes precedence."""
-        index = self.code_place
-        rows = sorted(self.rows, key=self.is_over, reverse=True)
+        index = self.code_index
+        rows = sorted(self.rows, key=self.is_expired, reverse=True)
         return {} if index is None else {row[index]: row for row in rows}
 
     @cached_property
     def _by_name(self) -> dict[str, list[list[str]]]:
         rows_by_name: dict[str, list[list[str]]] = {}
-        if (index := self.name_place) is not None:
+        if (index := self.name_index) is not None:
             for row in self.rows:
                 rows_by_name.setdefault(plain_name(row[index]), []).append(row)
         return rows_by_name
 
     def _coding(self, row: list[str]) -> Coding:
-        assert self.code_place is not None
-        assert self.name_place is not None  # a dictionary is loaded only if it has both columns
-        return Coding(self.oid, self.version, self.name, row[self.code_place], row[self.name_place])
+        assert self.code_index is not None
+        assert self.name_index is not None  # a dictionary is loaded only if it has both columns
+        return Coding(self.oid, self.version, self.name, row[self.code_index], row[self.name_index])
 
 
 def version_order(version: str) -> tuple[int, ...]:

@@ -269,7 +269,7 @@ def _from_table(file: Path) -> Dictionary:
         )
     tables = _tables(file, metadata.get("columns") or ())
     columns = list(tables[0].columns)
-    code = Dictionary(oid, "", "", columns, []).code_place
+    code = Dictionary(oid, "", "", columns, []).code_index
     rows = [_row(file, table, line, columns, code) for table in tables for line in table.lines]
     _restore_integers(rows, columns)
     if len(rows) != (expected := _whole(metadata.get("rows"))) and expected:
@@ -350,7 +350,7 @@ def _version(file: Path, version: Any) -> str:
 
 def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
     """Return the normalized dictionary. Raise Fatal for a missing name or a missing or duplicate code."""
-    code, name = dictionary.code_place, dictionary.name_place
+    code, name = dictionary.code_index, dictionary.name_index
     if code is None or name is None:
         available = ", ".join(dictionary.columns)[:200]
         ru = f"нет столбца с кодом или с названием; есть {available}"
@@ -383,7 +383,7 @@ def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
                 "take the register's own file"
             )
             raise _wrong(file, ru, en)
-        in_force = not dictionary.is_over(row)
+        in_force = not dictionary.is_expired(row)
         if in_force and seen.get(row[code]):
             raise _wrong(file, f"код {row[code]} повторён", f"the code {row[code]} is there twice")
         seen[row[code]] = in_force or seen.get(row[code], False)

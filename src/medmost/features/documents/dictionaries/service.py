@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from medmost.app import App
 from medmost.features.documents.dictionaries import store as dictionaries
-from medmost.features.documents.dictionaries.loader import needed, take_in
+from medmost.features.documents.dictionaries.loader import import_dictionary, needed
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.features.documents.dictionaries.schemas import (
     DictionaryLine,
@@ -13,7 +13,7 @@ from medmost.features.documents.dictionaries.schemas import (
     ListDictionaries,
     LoadDictionaries,
 )
-from medmost.features.documents.signing_queue import try_refused_again
+from medmost.features.documents.signing_queue import retry_missing_data
 from medmost.store.transaction import Transaction
 
 
@@ -29,12 +29,12 @@ async def load_dictionaries(app: App, request: LoadDictionaries) -> list[Diction
             version=item.version,
             former=previous.version if previous else None,
             size=len(item.rows),
-            outcome=take_in(tx, app.context, dictionary, request.actor, older=request.older),
+            outcome=import_dictionary(tx, app.context, dictionary, request.actor, older=request.older),
         )
 
     loaded = [await app.database.write(lambda tx, item=item: load(tx, item)) for item in request.dictionaries]  # type: ignore[misc]  # lambda defaults are untyped
     if any(result.outcome == "loaded" for result in loaded):
-        await app.database.write(lambda tx: try_refused_again(tx, app.context))
+        await app.database.write(lambda tx: retry_missing_data(tx, app.context))
     return loaded
 
 

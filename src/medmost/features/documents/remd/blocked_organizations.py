@@ -19,38 +19,38 @@ from medmost.store.records import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
-FIRST_TRY: Final = 60.0
+FIRST_PROBE_SECONDS: Final = 60.0
 """Seconds before the first probe of a blocked organization. Later intervals are longer."""
-LONGEST: Final = 900.0
+MAX_PROBE_INTERVAL_SECONDS: Final = 900.0
 EVENT, CODE = "registry", "MM-REMD-ORGANIZATION"
 _SETTING: Final = "remd.stopped"
 
 
-class Stop(msgspec.Struct):
+class OrganizationBlock(msgspec.Struct):
     """A block on one organization. Times are Unix timestamps, and `ended` is 0.0 while it is active."""
 
     code: str  # the РЭМД error code
     since: float
     next_try: float
-    pause: float = FIRST_TRY
+    pause: float = FIRST_PROBE_SECONDS
     ended: float = 0.0
 
 
-def _load_blocks(tx: Transaction) -> dict[str, Stop]:
+def _load_blocks(tx: Transaction) -> dict[str, OrganizationBlock]:
     stored = settings.setting(tx, _SETTING)
-    return msgspec.json.decode(stored, type=dict[str, Stop]) if stored else {}
+    return msgspec.json.decode(stored, type=dict[str, OrganizationBlock]) if stored else {}
 
 
-def _save_blocks(tx: Transaction, blocks: dict[str, Stop]) -> None:
+def _save_blocks(tx: Transaction, blocks: dict[str, OrganizationBlock]) -> None:
     settings.set_setting(tx, _SETTING, msgspec.json.encode(blocks).decode())
 
 
-def stopped(tx: Transaction) -> dict[str, Stop]:
+def active_blocks(tx: Transaction) -> dict[str, OrganizationBlock]:
     """Return the active blocks by organization OID."""
     return {organization: block for organization, block in _load_blocks(tx).items() if not block.ended}
 
 
-def take_turn(tx: Transaction, organization: str, now: float) -> float:
+def reserve_probe(tx: Transaction, organization: str, now: float) -> float:
     """Return the seconds that a document of this organization must wait, or 0.0 if it can be sent.
 
     If a probe is due, the caller gets to send it and the next probe is scheduled.
@@ -61,13 +61,15 @@ def take_turn(tx: Transaction, organization: str, now: float) -> float:
         return 0.0
     if now < block.next_try:
         return block.next_try - now
-    block.pause = min(2 * block.pause, LONGEST)
+    block.pause = min(2 * block.pause, MAX_PROBE_INTERVAL_SECONDS)
     block.next_try = now + block.pause
     _save_blocks(tx, blocks)
     return 0.0
 
 
-def stop(tx: Transaction, context: Context, organization: str, code: str, sent_at: float) -> None:
+def block_organization(
+    tx: Transaction, context: Context, organization: str, code: str, sent_at: float
+) -> None:
     """Block an organization and notify an operator once.
 
     `sent_at` is the time when the rejected document was sent. A rejection is ignored if the document was sent
@@ -79,12 +81,12 @@ def stop(tx: Transaction, context: Context, organization: str, code: str, sent_a
         return
     if all(other.ended for other in blocks.values()):
         events.add_event(tx, now, EVENT, Side.GOSUSLUGI, "", CODE)
-    blocks[organization] = Stop(code=code, since=now, next_try=now + FIRST_TRY)
+    blocks[organization] = OrganizationBlock(code=code, since=now, next_try=now + FIRST_PROBE_SECONDS)
     _save_blocks(tx, blocks)
     journal.append(tx, context.writer, now, {"act": "document.stopped", "code": code}, [])
 
 
-def go_on(tx: Transaction, context: Context, organization: str, sent_at: float) -> None:
+def unblock_organization(tx: Transaction, context: Context, organization: str, sent_at: float) -> None:
     """Unblock an organization if the document that РЭМД registered was sent after the block started."""
     blocks, now = _load_blocks(tx), context.clock.now()
     block = blocks.get(organization)

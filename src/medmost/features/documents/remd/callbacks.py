@@ -14,10 +14,10 @@ from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, DocumentState, SendResult
 from medmost.domain.wait_reasons import WaitReason
-from medmost.features.documents.remd.blocked_organizations import FIRST_TRY
-from medmost.features.documents.remd.client import Advice, Answer, normalize_id, read_answer
-from medmost.features.documents.remd.outcomes import may_be_given, note, shown
-from medmost.features.documents.remd.registration import document_in
+from medmost.features.documents.remd.blocked_organizations import FIRST_PROBE_SECONDS
+from medmost.features.documents.remd.client import ErrorAction, RemdResponse, normalize_id, parse_response
+from medmost.features.documents.remd.outcomes import as_observation, can_serve_file, store_response
+from medmost.features.documents.remd.registration import document_id_from_message
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
@@ -29,17 +29,17 @@ from medmost.sync.pairs.context import Context
 from medmost.systems.contract import Unready
 from medmost.systems.soap.envelope import (
     CONTENT_TYPES,
-    Callers,
-    HttpAnswer,
     IncomingCall,
+    InvalidEnvelope,
     Message,
-    NoEnvelope,
+    NetworkAllowlist,
+    SoapResponse,
     Templates,
-    enveloped,
+    build_envelope,
     fault,
     read_message,
 )
-from medmost.systems.soap.signatures import NotSigned, check_signature
+from medmost.systems.soap.signatures import SignatureError, check_signature
 
 log = structlog.get_logger()
 PATH: Final = "/remd"
@@ -51,7 +51,7 @@ _OPERATIONS: Final = (
 G: Final = Side.GOSUSLUGI
 
 
-class RegistryCalls:
+class RemdEndpoint:
     """The SOAP endpoint for РЭМД callbacks.
 
     A document is identified by an unguessable UID that is disclosed only to РЭМД.
@@ -68,37 +68,37 @@ class RegistryCalls:
         context: Context,
         database: Database,
         templates: Templates,
-        advice: Mapping[str, Advice],
+        advice: Mapping[str, ErrorAction],
         ring: Callable[[], None],
         allow: Sequence[str] = (),
         trusted: Sequence[bytes] = (),
     ) -> None:
         self._context, self._database, self._wake_up = context, database, ring
-        self._templates, self._advice, self._allowed_networks = templates, advice, Callers(allow)
+        self._templates, self._advice, self._allowed_networks = templates, advice, NetworkAllowlist(allow)
         self._trusted = tuple(trusted)
 
-    async def __call__(self, call: IncomingCall) -> HttpAnswer:
+    async def __call__(self, call: IncomingCall) -> SoapResponse:
         """Handle a request. Respond with 403 to an unauthorized caller and 400 to an invalid request."""
         if call.address not in self._allowed_networks:
             log.warning(
                 "rejected a РЭМД callback from an address that is not allowed", setting="gosuslugi.remd.allow"
             )
-            return HttpAnswer(403, CONTENT_TYPES["1.1"], fault("this address is not allowed"))
+            return SoapResponse(403, CONTENT_TYPES["1.1"], fault("this address is not allowed"))
         if call.wsdl_for:
             return self._templates.wsdl(
                 "RemdCallback", _CALLBACK_NAMESPACE, "remd.xsd", _OPERATIONS, call.wsdl_for
             )
         try:
             message = read_message(call.body, call.headers)
-        except NoEnvelope as error:
-            return HttpAnswer(400, CONTENT_TYPES["1.1"], fault(str(error)))
+        except InvalidEnvelope as error:
+            return SoapResponse(400, CONTENT_TYPES["1.1"], fault(str(error)))
         if self._trusted:
             now = datetime.fromtimestamp(self._context.clock.now(), UTC)
             try:
                 await asyncio.to_thread(check_signature, message, self._trusted, now)
-            except NotSigned as error:
+            except SignatureError as error:
                 log.warning("rejected a РЭМД callback without a valid signature", why=str(error))
-                return HttpAnswer(
+                return SoapResponse(
                     403, CONTENT_TYPES[message.version], fault("invalid signature", message.version)
                 )
         method = message.name.removesuffix("Request")
@@ -108,9 +108,9 @@ class RegistryCalls:
             body = await self._handle_result(message)
         else:
             fault_body = fault("unknown method", message.version)
-            return HttpAnswer(400, CONTENT_TYPES[message.version], fault_body)
-        response = enveloped(body, message.version, relates_to=message.header("MessageID"))
-        return HttpAnswer(200, CONTENT_TYPES[message.version], response)
+            return SoapResponse(400, CONTENT_TYPES[message.version], fault_body)
+        response = build_envelope(body, message.version, relates_to=message.header("MessageID"))
+        return SoapResponse(200, CONTENT_TYPES[message.version], response)
 
     async def _handle_file_request(self, message: Message) -> str:
         """Respond with the file or the reason for withholding it.
@@ -122,7 +122,7 @@ class RegistryCalls:
             document = documents.by_uid(tx, self._context.cipher, normalize_id(message.text("localUid")))
             if document is None:
                 return None, "Документа нет"
-            if not may_be_given(tx, self._context, document):
+            if not can_serve_file(tx, self._context, document):
                 return None, "Файл не выдаётся: согласия пациента нет, или запись проверяется"
             return document.contents.file, ""
 
@@ -131,19 +131,19 @@ class RegistryCalls:
 
     async def _handle_result(self, message: Message) -> str:
         """Process a registration result. Acknowledge duplicates too, or РЭМД would keep resending them."""
-        response = read_answer(message, self._advice)
+        response = parse_response(message, self._advice)
         if response.what == "taken":  # a success callback always means that the document is registered
-            response = Answer("registered")
+            response = RemdResponse("registered")
         related_id = message.text("relatesToMessage") or message.header("RelatesTo")
         ids = normalize_id(message.text("localUid")), normalize_id(related_id)
         if await self._database.write(
-            partial(take_result, context=self._context, about=ids, answer=response)
+            partial(apply_result, context=self._context, about=ids, answer=response)
         ):
             self._wake_up()
         return self._templates.fill("remd-heard")
 
 
-def take_result(tx: Transaction, context: Context, about: tuple[str, str], answer: Answer) -> bool:
+def apply_result(tx: Transaction, context: Context, about: tuple[str, str], answer: RemdResponse) -> bool:
     """Apply a result from РЭМД to a document and its delivery. Return whether a delivery is now due.
 
     `about` contains the document's UID and the ID of the message that the result refers to. A rejection
@@ -159,25 +159,25 @@ def take_result(tx: Transaction, context: Context, about: tuple[str, str], answe
         document.state is not DocumentState.SENT or related_id not in ("", document.contents.message)
     ):
         return False
-    document = note(tx, context, document, answer)
+    document = store_response(tx, context, document, answer)
     if document is None:
         return False
     if document.state is DocumentState.REGISTERED:
-        return answer_later(tx, context, document, SendResult.OK, seen=shown(document))
+        return complete_write(tx, context, document, SendResult.OK, seen=as_observation(document))
     if answer.what == "stopped":
-        return answer_later(tx, context, document, SendResult.UNREADY)
+        return complete_write(tx, context, document, SendResult.UNREADY)
     result = SendResult.REFUSED if isinstance(answer.error, Refused) else SendResult.WAIT
-    return answer_later(tx, context, document, result, error=answer.error)
+    return complete_write(tx, context, document, result, error=answer.error)
 
 
 def _document_for_message(tx: Transaction, context: Context, message_id: str) -> StoredDocument | None:
     """Return the document that was sent in a message, for results that contain only the message ID."""
-    id_ = document_in(message_id)
+    id_ = document_id_from_message(message_id)
     document = documents.by_id(tx, context.cipher, id_) if id_ is not None else None
     return document if document is not None and document.contents.message == message_id else None
 
 
-def answer_later(
+def complete_write(
     tx: Transaction,
     context: Context,
     document: StoredDocument,
@@ -219,6 +219,6 @@ def answer_later(
         correlation=delivery.correlation if delivery else "",
         first_at=delivery.first_at if delivery else context.clock.now(),
     )
-    unready = Unready(WaitReason.ORGANIZATION, FIRST_TRY) if what is SendResult.UNREADY else None
+    unready = Unready(WaitReason.ORGANIZATION, FIRST_PROBE_SECONDS) if what is SendResult.UNREADY else None
     outcome = Outcome(flight=request, what=what, seen=seen, error=error, unready=unready)
     return G in apply_results(tx, context, [outcome])

@@ -31,14 +31,14 @@ from medmost.systems.settings import RemdSettings
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.client import SoapClient, not_soap_error
 from medmost.systems.soap.envelope import (
+    BUILTIN_TEMPLATES_DIR,
     CONTENT_TYPES,
-    OURS,
     Addressing,
+    InvalidEnvelope,
     Message,
-    NoEnvelope,
     Templates,
+    build_signed_envelope,
     read_message,
-    signed,
     text_of,
 )
 
@@ -47,10 +47,10 @@ ERRORS: Final = "remd-errors.csv"
 
 A file with this name in the `templates/` configuration directory overrides the built-in file.
 """
-LATER: Final = 60.0
+RETRY_DELAY_SECONDS: Final = 60.0
 """Seconds before a document is resent after a temporary failure in РЭМД."""
 DAY: Final = 86_400.0
-LONGEST_TURN: Final = 5.0
+MAX_RATE_LIMIT_WAIT_SECONDS: Final = 5.0
 """The maximum number of seconds that a delivery waits for the rate limiter before it yields to others."""
 HTTP_SERVER_ERROR: Final = 500
 _NOT_FOUND_CODE: Final = "REGISTRY_ITEM_NOT_FOUND"
@@ -73,7 +73,7 @@ NUMBER_TAKEN: Final = "MM-REMD-VERSION"
 _FALLBACK_CODE: Final = "MM-REMD-OTHER"
 
 
-class Advice(msgspec.Struct, frozen=True):
+class ErrorAction(msgspec.Struct, frozen=True):
     """The action for a РЭМД error code.
 
     `next` is `done`, `ignore`, `later`, `version`, or the category of the problem that a user must fix. The
@@ -85,7 +85,7 @@ class Advice(msgspec.Struct, frozen=True):
     en: str
 
 
-_UNKNOWN_CODE_ADVICE: Final = Advice("", "неизвестный код РЭМД", "РЭМД returned an unknown code")
+_UNKNOWN_CODE_ADVICE: Final = ErrorAction("", "неизвестный код РЭМД", "РЭМД returned an unknown code")
 
 
 class Search(msgspec.Struct, frozen=True, kw_only=True):
@@ -98,12 +98,12 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     snils: str = ""  # the patient's СНИЛС (11 digits), or empty for all patients
 
 
-_SEARCH_REJECTED_ADVICE: Final = Advice(
+_SEARCH_REJECTED_ADVICE: Final = ErrorAction(
     "", "РЭМД не отвечает на поиск документов", "РЭМД rejected the document search"
 )
 
 
-class Answer(msgspec.Struct, frozen=True):
+class RemdResponse(msgspec.Struct, frozen=True):
     """The response from РЭМД about a document."""
 
     what: Literal["taken", "registered", "later", "refused", "stopped"]
@@ -120,14 +120,14 @@ def normalize_id(text: str) -> str:
         return text
 
 
-def read_advice(own: Path | None = None) -> dict[str, Advice]:
+def load_error_actions(own: Path | None = None) -> dict[str, ErrorAction]:
     """Load the error code table. A file in the directory `own` overrides the built-in table."""
-    file = own / ERRORS if own is not None and (own / ERRORS).is_file() else OURS / ERRORS
+    file = own / ERRORS if own is not None and (own / ERRORS).is_file() else BUILTIN_TEMPLATES_DIR / ERRORS
     with file.open(encoding="utf-8-sig", newline="") as rows:
-        return {row["code"]: Advice(row["next"], row["ru"], row["en"]) for row in csv.DictReader(rows)}
+        return {row["code"]: ErrorAction(row["next"], row["ru"], row["en"]) for row in csv.DictReader(rows)}
 
 
-class Remd:
+class RemdClient:
     """The РЭМД client. `way` is the SOAP client for ИПС, the gateway in front of the registry."""
 
     def __init__(
@@ -136,21 +136,23 @@ class Remd:
         way: SoapClient,
         signer: Signer,
         templates: Templates,
-        advice: Mapping[str, Advice],
+        advice: Mapping[str, ErrorAction],
     ) -> None:
         self.settings, self._soap, self._signer = settings, way, signer
         self._rate_limiter = CallWindow(settings.per_minute)
         self._templates, self._advice = templates, advice
 
-    async def register(self, card: Card, message_id: str, now: float) -> Answer:
+    async def register(self, card: Card, message_id: str, now: float) -> RemdResponse:
         """Submit a document's card. Raise Transient if there is no response. Signer errors propagate."""
         body = self._templates.fill("remd-register", system=self.settings.system, **card_values(card))
         message, status = await self._request("registerDocument", body, message_id, now)
         if message is None or message.name == "Fault":
             raise not_soap_error(Side.GOSUSLUGI, status)
-        return read_answer(message, self._advice)
+        return parse_response(message, self._advice)
 
-    async def search(self, search: Search, now: float, longest: float = LONGEST_TURN) -> dict[str, str]:
+    async def search(
+        self, search: Search, now: float, longest: float = MAX_RATE_LIMIT_WAIT_SECONDS
+    ) -> dict[str, str]:
         """Return the matching documents as localUid -> registry number (empty if РЭМД omits it).
 
         Args:
@@ -179,11 +181,11 @@ class Remd:
         }
         if numbers or message.text("status") == "success" or _NOT_FOUND_CODE in message.all("code"):
             return numbers
-        raise read_answer(message, self._advice).error or _rejection(
+        raise parse_response(message, self._advice).error or _rejection(
             _FALLBACK_CODE, "", _SEARCH_REJECTED_ADVICE
         )
 
-    async def look_for(self, card: Card, since: float, now: float) -> Answer | None:
+    async def find_document(self, card: Card, since: float, now: float) -> RemdResponse | None:
         """Search РЭМД for a document, and return None if it is not there. Raise the same errors as `search`.
 
         Search results may omit the registry number. In that case, resubmit the document, because the response
@@ -197,18 +199,23 @@ class Remd:
         if number == "":
             with contextlib.suppress(Transient, Refused):
                 number = (await self.register(card, str(uuid4()), now)).emdr_id
-        return None if number is None else Answer("registered", number)
+        return None if number is None else RemdResponse("registered", number)
 
     async def _wait_for_rate_limit(self, max_wait_seconds: float) -> None:
         """Wait until the per-minute rate limit allows a request. Raise Transient if the wait is too long."""
         while (wait_seconds := self._rate_limiter.wait(time.monotonic())) > 0:
             if wait_seconds > max_wait_seconds:
-                raise error_mapping.crowded(Side.GOSUSLUGI)
+                raise error_mapping.local_limit_error(Side.GOSUSLUGI)
             await asyncio.sleep(wait_seconds)
         self._rate_limiter.take(time.monotonic())
 
     async def _request(
-        self, action: str, body: Markup, message_id: str, now: float, max_wait_seconds: float = LONGEST_TURN
+        self,
+        action: str,
+        body: Markup,
+        message_id: str,
+        now: float,
+        max_wait_seconds: float = MAX_RATE_LIMIT_WAIT_SECONDS,
     ) -> tuple[Message | None, int]:
         """Send a signed request. Return the response (None if it is not SOAP) and its HTTP status."""
         await self._wait_for_rate_limit(max_wait_seconds)
@@ -219,13 +226,13 @@ class Remd:
             to=self.settings.url,
             reply_to=self.settings.reply_to,
         )
-        envelope = await signed(
+        envelope = await build_signed_envelope(
             self._templates, body, addressing, self._signer, datetime.fromtimestamp(now, UTC)
         )
         response = await self._soap.send(envelope, {"Content-Type": CONTENT_TYPES["1.2"]})
         try:
             return read_message(response.body, response.headers), response.status
-        except NoEnvelope:
+        except InvalidEnvelope:
             return None, response.status
 
     async def close(self) -> None:
@@ -237,11 +244,11 @@ def _matches(message: Message) -> list[etree._Element]:
     return list(message.element.iterfind("{*}matches/{*}item"))
 
 
-def read_answer(message: Message, advice: Mapping[str, Advice]) -> Answer:
+def parse_response(message: Message, advice: Mapping[str, ErrorAction]) -> RemdResponse:
     """Parse a synchronous response or a callback from РЭМД about a document."""
     number = next(iter(message.all("emdrId")), "")
     if message.text("status") == "success":
-        return Answer("registered", number) if number else Answer("taken")
+        return RemdResponse("registered", number) if number else RemdResponse("taken")
     errors = [
         (text_of(item, "code"), text_of(item, "message"))
         for item in message.element.iterfind("{*}errors/{*}item")
@@ -249,21 +256,21 @@ def read_answer(message: Message, advice: Mapping[str, Advice]) -> Answer:
     return _classify_errors(errors, advice)
 
 
-def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, Advice]) -> Answer:
+def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, ErrorAction]) -> RemdResponse:
     """Classify a list of errors by the most severe code. Permanent errors outrank temporary errors."""
     transient = None
-    rejected: Answer | None = None
+    rejected: RemdResponse | None = None
     for code, detail in errors:
         action = advice.get("NO_RMIS" if _NOT_ATTACHED.search(detail) else code, _UNKNOWN_CODE_ADVICE)
         if action.next == "done":  # the UID is derived from the contents, so this is the same document
             number = _EMDR_ID.search(detail)
-            return Answer("registered", number.group() if number is not None else "")
+            return RemdResponse("registered", number.group() if number is not None else "")
         if action.next == "later":
             transient = Transient(
                 "MM-REMD-LATER",
                 f"РЭМД: {action.ru} ({code})",
                 f"РЭМД: {action.en} ({code})",
-                retry_after=LATER,
+                retry_after=RETRY_DELAY_SECONDS,
                 arrived=False,
             )
         elif action.next == "version":
@@ -275,18 +282,18 @@ def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, Adv
                 arrived=False,
             )
         elif action.next == "organization":
-            return Answer("stopped", error=_rejection(code, detail, action))
+            return RemdResponse("stopped", error=_rejection(code, detail, action))
         elif action.next != "ignore" and rejected is None:
-            rejected = Answer("refused", error=_rejection(code, detail, action))
+            rejected = RemdResponse("refused", error=_rejection(code, detail, action))
     if rejected is not None:
         return rejected
     if transient is not None:
-        return Answer("refused" if transient.code == NUMBER_TAKEN else "later", error=transient)
-    no_reason = Advice("", "РЭМД отказал без причины", "РЭМД rejected the request without a reason")
-    return Answer("refused", error=_rejection(_FALLBACK_CODE, "", no_reason))
+        return RemdResponse("refused" if transient.code == NUMBER_TAKEN else "later", error=transient)
+    no_reason = ErrorAction("", "РЭМД отказал без причины", "РЭМД rejected the request without a reason")
+    return RemdResponse("refused", error=_rejection(_FALLBACK_CODE, "", no_reason))
 
 
-def _rejection(code: str, detail: str, advice: Advice) -> Refused:
+def _rejection(code: str, detail: str, advice: ErrorAction) -> Refused:
     reason = f"{advice.ru}. РЭМД: {detail}" if detail else advice.ru
     local_code = _CODE_BY_CATEGORY.get(advice.next, _FALLBACK_CODE)
     return Refused(local_code, f"{advice.ru} ({code})", f"{advice.en} ({code})", said=code, reason=reason)

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from medmost.app import TEMPLATES, soap_client
+from medmost.app import TEMPLATES_DIR, soap_client
 from medmost.config import Config
-from medmost.features.documents.remd.client import Remd, read_advice
-from medmost.systems.signing.signer import signer_of
+from medmost.features.documents.remd.client import RemdClient, load_error_actions
+from medmost.systems.signing.signer import signer_from_settings
 from medmost.systems.soap.envelope import Templates
 
 
-def remd_client(config: Config) -> Remd:
+def remd_client(config: Config) -> RemdClient:
     """Return a client for `gosuslugi.remd.url`, with the installation's own templates and error codes."""
-    settings, overrides = config.systems.gosuslugi, config.folder / TEMPLATES
+    settings, overrides = config.systems.gosuslugi, config.folder / TEMPLATES_DIR
     soap = soap_client(config, settings.remd.url)
-    return Remd(settings.remd, soap, signer_of(settings), Templates(overrides), read_advice(overrides))
+    return RemdClient(
+        settings.remd,
+        soap,
+        signer_from_settings(settings),
+        Templates(overrides),
+        load_error_actions(overrides),
+    )

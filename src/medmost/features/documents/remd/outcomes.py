@@ -14,7 +14,7 @@ from medmost.domain.record import Observation, Side
 from medmost.domain.states import DocumentState
 from medmost.features.documents.cda.parse import whose
 from medmost.features.documents.remd import blocked_organizations
-from medmost.features.documents.remd.client import BAD_SIGNATURE, NUMBER_TAKEN, OTHER_PATIENT, Answer
+from medmost.features.documents.remd.client import BAD_SIGNATURE, NUMBER_TAKEN, OTHER_PATIENT, RemdResponse
 from medmost.store.channels import documents, policy_checks
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
@@ -34,7 +34,7 @@ _STATES = {
 }
 
 
-def about_to_leave(
+def mark_sent(
     tx: Transaction, context: Context, document: StoredDocument, message: str, write: Write | None
 ) -> StoredDocument:
     """Mark a document as sent before the request, because РЭМД may fetch the file before it responds.
@@ -51,7 +51,7 @@ def about_to_leave(
     return _transition(tx, context, document, DocumentState.SENT, contents)
 
 
-def still_expected(tx: Transaction, context: Context, document: StoredDocument, write: Write) -> None:
+def update_write_key(tx: Transaction, context: Context, document: StoredDocument, write: Write) -> None:
     """Associate the pending response with `write`, which is a retry of the same record."""
     current = documents.by_id(tx, context.cipher, document.id)
     if current is not None and current.contents.key != write.key:
@@ -59,15 +59,15 @@ def still_expected(tx: Transaction, context: Context, document: StoredDocument, 
         documents.save(tx, context.cipher, msgspec.structs.replace(current, contents=contents))
 
 
-def never_left(tx: Transaction, context: Context, document: StoredDocument) -> None:
-    """Undo the state change of `about_to_leave` for a request that did not reach РЭМД."""
+def unmark_sent(tx: Transaction, context: Context, document: StoredDocument) -> None:
+    """Undo the state change of `mark_sent` for a request that did not reach РЭМД."""
     current = documents.by_id(tx, context.cipher, document.id)
     if current is not None and current.state is DocumentState.SENT:
         _transition(tx, context, current, document.state, current.contents)
 
 
-def note(
-    tx: Transaction, context: Context, document: StoredDocument, answer: Answer
+def store_response(
+    tx: Transaction, context: Context, document: StoredDocument, answer: RemdResponse
 ) -> StoredDocument | None:
     """Store a response from РЭМД and return the updated document, or None if it was deleted.
 
@@ -84,9 +84,11 @@ def note(
         return current
     organization, _ = whose(current.contents.file)
     if answer.what == "registered":
-        blocked_organizations.go_on(tx, context, organization, current.changed_at)
+        blocked_organizations.unblock_organization(tx, context, organization, current.changed_at)
     elif answer.what == "stopped" and isinstance(answer.error, Refused):
-        blocked_organizations.stop(tx, context, organization, answer.error.said, current.changed_at)
+        blocked_organizations.block_organization(
+            tx, context, organization, answer.error.said, current.changed_at
+        )
     if answer.what == "taken":
         contents = msgspec.structs.replace(current.contents, taken=True)
         return _transition(tx, context, current, current.state, contents)
@@ -97,7 +99,7 @@ def note(
     if answer.error is not None and answer.error.code == NUMBER_TAKEN:
         contents = msgspec.structs.replace(contents, number_taken=True)
     if answer.error is not None and answer.error.code == OTHER_PATIENT and current.patient is not None:
-        policy_checks.hurry_patient(tx, current.patient)
+        policy_checks.expedite_patient(tx, current.patient)
     updated = _transition(tx, context, current, _STATES[answer.what], contents)
     entry = {"act": f"document.{answer.what}", "document": document.id}
     journal.append(tx, context.writer, updated.changed_at, entry, [document.pair])
@@ -117,18 +119,18 @@ def _transition(
     return updated
 
 
-def may_be_given(tx: Transaction, context: Context, document: StoredDocument) -> bool:
+def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) -> bool:
     """Return whether РЭМД may fetch a document's file.
 
     The document must have been submitted, the patient's consent must be active, and the record must not be on
     hold. A registered document remains available after its record is deleted.
     """
     if document.state is DocumentState.SENT:
-        return may_leave(tx, context, document)
+        return can_submit(tx, context, document)
     return document.state is DocumentState.REGISTERED and is_authorized(tx, context, document)
 
 
-def may_leave(tx: Transaction, context: Context, document: StoredDocument) -> bool:
+def can_submit(tx: Transaction, context: Context, document: StoredDocument) -> bool:
     """Return whether a document may be sent to РЭМД: consent is active and the record is not on hold."""
     row = context.stored(tx, [document.pair]).get(document.pair)
     if row is None or row.pair.closed or row.patient_index is None:
@@ -143,7 +145,7 @@ def is_authorized(tx: Transaction, context: Context, document: StoredDocument) -
     return authorize(WorkingSet(tx, context), document.patient, row.pair if row else None) is Access.ALLOWED
 
 
-def shown(document: StoredDocument) -> Observation:
+def as_observation(document: StoredDocument) -> Observation:
     """Return the Gosuslugi record that a registered document represents."""
     contents = document.contents
     return Observation(
@@ -165,13 +167,13 @@ class RegisteredRecords:
     async def read(self, kind: str, ref: str) -> Observation | None:
         """Return the record with this reference, or None if it has no registered document."""
         document = await self.document(kind, int(ref)) if ref.isdecimal() else None
-        return shown(document) if document is not None else None
+        return as_observation(document) if document is not None else None
 
-    async def made_by(self, kind: str, origin: str) -> Observation | None:
+    async def find_by_origin(self, kind: str, origin: str) -> Observation | None:
         """Return the record that medmost created with this origin ID, or None."""
         parsed = self._context.cipher.marked(origin)
         document = await self.document(kind, parsed[0]) if parsed is not None else None
-        observation = shown(document) if document is not None else None
+        observation = as_observation(document) if document is not None else None
         return observation if observation is not None and observation.origin == origin else None
 
     async def document(self, kind: str, pair: int) -> StoredDocument | None:
@@ -186,6 +188,6 @@ class RegisteredRecords:
         while page := await self._database.read(
             lambda tx, after=after: documents.registered(tx, cipher, kind, after, PAGE)  # type: ignore[misc]  # lambda defaults are untyped
         ):
-            yield Page(tuple(shown(document) for document in page), {})
+            yield Page(tuple(as_observation(document) for document in page), {})
             after = page[-1].pair
         yield Page((), {})

@@ -11,16 +11,16 @@ import structlog
 
 from medmost.domain.errors import Refused
 from medmost.features.documents.cda.parse import whose
-from medmost.features.documents.remd.client import DAY, Remd, Search
+from medmost.features.documents.remd.client import DAY, RemdClient, Search
 from medmost.store.channels import documents
 from medmost.store.database import Database
 from medmost.store.records import links
 from medmost.sync.pairs.context import Context
-from medmost.systems.channels import RegisterDifference
+from medmost.systems.channels import RegistryDifference
 
 log = structlog.get_logger()
 PAGE: Final = 500
-YOUNG: Final = 900.0
+INDEXING_DELAY_SECONDS: Final = 900.0
 """Seconds that it may take for a registered document to appear in search results."""
 
 
@@ -34,7 +34,7 @@ class _Document(NamedTuple):
     is_recent: bool
 
 
-class RegisterCheck:
+class RegistryComparison:
     """A comparison of the locally registered documents with РЭМД.
 
     It queries each organization's documents one day at a time, and then queries by patient for the documents
@@ -42,11 +42,11 @@ class RegisterCheck:
     is skipped. Patients who have withdrawn consent are never queried.
     """
 
-    def __init__(self, context: Context, database: Database, remd: Remd) -> None:
+    def __init__(self, context: Context, database: Database, remd: RemdClient) -> None:
         self._context, self._database, self._remd = context, database, remd
         self._settings = remd.settings
 
-    async def compare(self, kind: str, editions: Sequence[str]) -> list[RegisterDifference]:
+    async def compare(self, kind: str, editions: Sequence[str]) -> list[RegistryDifference]:
         """Return the lost and unknown documents. Raise Transient if РЭМД does not respond."""
         since = self._context.clock.now() - self._settings.search_days * DAY
         local = await self._load_registered(kind, since)
@@ -70,8 +70,8 @@ class RegisterCheck:
             if uid not in remote_uids and not document.is_recent
         ]
         return [
-            *(RegisterDifference("document_lost", ref) for ref in lost),
-            *(RegisterDifference("document_unknown", uid) for uid in sorted(remote_uids - known_uids)),
+            *(RegistryDifference("document_lost", ref) for ref in lost),
+            *(RegistryDifference("document_unknown", uid) for uid in sorted(remote_uids - known_uids)),
         ]
 
     async def _load_registered(self, kind: str, since: float) -> dict[str, _Document]:
@@ -90,7 +90,7 @@ class RegisterCheck:
                 if document.patient not in consented:
                     continue
                 organization, snils = whose(document.contents.file)
-                is_recent = now - document.changed_at < YOUNG
+                is_recent = now - document.changed_at < INDEXING_DELAY_SECONDS
                 local[document.uid] = _Document(
                     str(document.pair), organization, document.edition, snils, is_recent
                 )

@@ -12,12 +12,12 @@ import structlog
 from medmost.domain.errors import MedmostError, Refused, Stale, Transient
 from medmost.domain.record import Side
 from medmost.features.documents.cda.parse import Card
-from medmost.features.documents.cda.render import Lack
-from medmost.features.documents.dictionaries.loader import DictionaryShelf
-from medmost.features.documents.drafts import ROLES, lacking
+from medmost.features.documents.cda.render import DataProblem
+from medmost.features.documents.dictionaries.loader import DictionaryCache
+from medmost.features.documents.drafts import SIGNER_ROLES_OID, missing_data_error
 from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS
 from medmost.features.documents.remd import outcomes
-from medmost.features.documents.remd.client import DAY, Answer, Remd
+from medmost.features.documents.remd.client import DAY, RemdClient, RemdResponse
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
@@ -25,30 +25,30 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import Write
 
-FIRST_LOOK: Final = 600.0
+FIRST_SEARCH_SECONDS: Final = 600.0
 """Seconds before the first search for an unconfirmed document. The delay doubles with each search."""
-LOOKS: Final = 500
+MAX_SEARCHES_PER_CYCLE: Final = 500
 """The maximum number of documents to search for in one polling cycle."""
 _RANDOM_BYTES: Final = 10
 """The number of random bytes in a MessageID."""
 log = structlog.get_logger()
 
 
-def new_message(document: int) -> str:
+def new_message_id(document: int) -> str:
     """Return a new MessageID that ends with the document ID, because some results contain only this ID."""
     return str(UUID(bytes=uuid4().bytes[:_RANDOM_BYTES] + document.to_bytes(16 - _RANDOM_BYTES), version=4))
 
 
-def document_in(message: str) -> int | None:
-    """Return the document ID from a MessageID created by `new_message`, or None if it is not a UUID."""
+def document_id_from_message(message: str) -> int | None:
+    """Return the document ID from a MessageID created by `new_message_id`, or None if it is not a UUID."""
     try:
         return UUID(message).node
     except ValueError:
         return None
 
 
-TakeAnswer = Callable[[Transaction, Context, tuple[str, str], Answer], bool]
-"""A function that applies a РЭМД result to a document's delivery (see `callbacks.take_result`)."""
+ResultHandler = Callable[[Transaction, Context, tuple[str, str], RemdResponse], bool]
+"""A function that applies a РЭМД result to a document's delivery (see `callbacks.apply_result`)."""
 
 
 class Registration:
@@ -61,25 +61,25 @@ class Registration:
         self,
         context: Context,
         database: Database,
-        shelf: DictionaryShelf,
-        remd: Remd,
-        take_answer: TakeAnswer,
+        shelf: DictionaryCache,
+        remd: RemdClient,
+        take_answer: ResultHandler,
     ) -> None:
         self.remd = remd
         self._context, self._database, self._shelf = context, database, shelf
         self._apply_result, self._search_window_seconds = take_answer, remd.settings.search_days * DAY
         self._next_search_at: dict[int, float] = {}  # document ID -> Unix timestamp
 
-    async def hand_in(self, document: StoredDocument, write: Write | None) -> Answer:
+    async def submit_document(self, document: StoredDocument, write: Write | None) -> RemdResponse:
         """Submit a document's card. If the request cannot have arrived, restore the document's state.
 
         `write` is the write that this document delivers, or None if an earlier document is only being resent.
         """
-        message_id = new_message(document.id)
+        message_id = new_message_id(document.id)
 
         def prepare(tx: Transaction) -> Card:
             card = self._build_card(tx, document)
-            outcomes.about_to_leave(tx, self._context, document, message_id, write)
+            outcomes.mark_sent(tx, self._context, document, message_id, write)
             return card
 
         card = await self._database.write(prepare)
@@ -88,7 +88,7 @@ class Registration:
         except MedmostError as error:
             if not isinstance(error, Transient) or not error.arrived:
                 await self._database.write(
-                    partial(outcomes.never_left, context=self._context, document=document)
+                    partial(outcomes.unmark_sent, context=self._context, document=document)
                 )
             raise
 
@@ -99,7 +99,7 @@ class Registration:
         if response.error is not None:
             raise response.error
 
-    async def look_for(self, document: StoredDocument) -> Answer | None:
+    async def find_document(self, document: StoredDocument) -> RemdResponse | None:
         """Search РЭМД for a document that was sent.
 
         Returns:
@@ -112,27 +112,31 @@ class Registration:
         now = self._context.clock.now()
         card = await self._database.read(lambda tx: self._build_card(tx, document))
         try:
-            return await self.remd.look_for(
+            return await self.remd.find_document(
                 card, max(document.made_at, now - self._search_window_seconds), now
             )
         except Refused as error:
             log.warning("РЭМД rejected the search for an unconfirmed document", code=error.said)
             return None
 
-    async def look_for_unanswered(self, kind: str) -> None:
+    async def search_unconfirmed(self, kind: str) -> None:
         """Search РЭМД for unconfirmed documents, with exponential backoff for each document."""
         now = self._context.clock.now()
-        since, until = now - self._search_window_seconds, now - FIRST_LOOK
+        since, until = now - self._search_window_seconds, now - FIRST_SEARCH_SECONDS
         sent_at = dict(
-            await self._database.read(partial(documents.unanswered, kind=kind, since=since, until=until))
+            await self._database.read(
+                partial(documents.list_unconfirmed, kind=kind, since=since, until=until)
+            )
         )
-        for id_ in [id_ for id_ in sent_at if self._next_search_at.get(id_, 0.0) <= now][:LOOKS]:
-            self._next_search_at[id_] = now + max(FIRST_LOOK, now - sent_at[id_])
+        for id_ in [id_ for id_ in sent_at if self._next_search_at.get(id_, 0.0) <= now][
+            :MAX_SEARCHES_PER_CYCLE
+        ]:
+            self._next_search_at[id_] = now + max(FIRST_SEARCH_SECONDS, now - sent_at[id_])
             read = partial(documents.by_id, cipher=self._context.cipher, id_=id_)
             if (document := await self._database.read(read)) is None:
                 continue
             try:
-                response = await self.look_for(document)
+                response = await self.find_document(document)
             except Stale:  # the document may no longer be disclosed to РЭМД
                 continue
             except MedmostError as error:  # a РЭМД failure must not fail the Gosuslugi polling cycle
@@ -144,7 +148,7 @@ class Registration:
                     partial(self._record_result, about=(document.uid, ""), answer=response)
                 )
 
-    def _record_result(self, tx: Transaction, about: tuple[str, str], answer: Answer) -> bool:
+    def _record_result(self, tx: Transaction, about: tuple[str, str], answer: RemdResponse) -> bool:
         return self._apply_result(tx, self._context, about, answer)
 
     def _build_card(self, tx: Transaction, document: StoredDocument) -> Card:
@@ -154,18 +158,21 @@ class Registration:
             Refused MM-DOC-FIELD: A required dictionary is not loaded.
             Stale: The patient withdrew consent after the delivery started.
         """
-        if not outcomes.may_leave(tx, self._context, document):
+        if not outcomes.can_submit(tx, self._context, document):
             raise Stale(
                 "MM-SYS-STALE", "Согласия пациента больше нет", "the patient's consent is no longer active"
             )
         versions = {
             oid: dictionary.version
-            for oid, dictionary in self._shelf.take(tx, [KINDS_OF_DOCUMENTS, ROLES]).items()
+            for oid, dictionary in self._shelf.take(tx, [KINDS_OF_DOCUMENTS, SIGNER_ROLES_OID]).items()
         }
-        missing = [oid for oid in (KINDS_OF_DOCUMENTS, ROLES) if oid not in versions]
+        missing = [oid for oid in (KINDS_OF_DOCUMENTS, SIGNER_ROLES_OID) if oid not in versions]
         if missing:
-            raise lacking(
-                [Lack("", f"Нет справочника {oid}", f"the dictionary {oid} is not loaded") for oid in missing]
+            raise missing_data_error(
+                [
+                    DataProblem("", f"Нет справочника {oid}", f"the dictionary {oid} is not loaded")
+                    for oid in missing
+                ]
             )
         contents = document.contents
         source = self._context.stored(tx, [document.pair])[document.pair].pair.emias.doc
@@ -175,7 +182,7 @@ class Registration:
             uid=document.uid,
             edition=document.edition,
             editions_version=versions[KINDS_OF_DOCUMENTS],
-            roles_version=versions[ROLES],
+            roles_version=versions[SIGNER_ROLES_OID],
             file=contents.file,
             by_doctor=contents.by_doctor or b"",
             by_organization=contents.by_organization or b"",

@@ -20,18 +20,18 @@ from medmost.features.runs.audit.digest import Digester
 from medmost.features.runs.audit.documents import document_findings
 from medmost.features.runs.audit.known_state import (
     KnownPair,
-    Place,
-    belongs_nowhere,
-    excuse,
-    is_former,
-    lone_account,
-    named,
-    standings,
+    RecordLocation,
+    cannot_be_created,
+    explain_difference,
+    find_known_pairs,
+    is_replaced,
+    one_sided_category,
+    refine_finding_type,
 )
-from medmost.features.runs.audit.recheck import PAUSES, Rechecker, RecheckVerdict, Suspect
+from medmost.features.runs.audit.recheck import RECHECK_DELAYS, Rechecker, RecheckVerdict, Suspect
 from medmost.features.runs.audit.scan import Reader
 from medmost.features.runs.audit.schemas import MISSING_AT, AuditReport, Finding, KindCounts
-from medmost.features.runs.audit.scratch_db import NotesDb
+from medmost.features.runs.audit.scratch_db import ScratchDb
 from medmost.features.runs.audit.sql_compare import Comparison, Judged
 from medmost.mapping.version import kind_hash
 from medmost.store.database import Database
@@ -41,7 +41,7 @@ from medmost.systems.contract import System
 
 Progress = Callable[[str, int, int | None], None]
 """A callback that receives the kind, the number of records read and the total, if the systems report one."""
-DIGESTS = 2
+DIGEST_VERSION = 2
 """The version of the digest format. Increment it when the format changes, to invalidate cached digests."""
 MOST_LOOKED_AT = 2_000
 """The maximum number of objects to recheck. With more suspects, the systems are clearly out of sync."""
@@ -55,7 +55,7 @@ async def audit(
     progress: Progress,
     *,
     mapping: str = "",
-    pauses: Sequence[float] = PAUSES,
+    pauses: Sequence[float] = RECHECK_DELAYS,
     memory: int = 512,
     notes: Path | None = None,
 ) -> AuditReport:
@@ -70,7 +70,7 @@ async def audit(
         notes: The file that caches the digests of records that need no consent, so that the next audit maps
             only changed records.
     """
-    with await asyncio.to_thread(NotesDb, memory, notes) as scratch_db:
+    with await asyncio.to_thread(ScratchDb, memory, notes) as scratch_db:
         auditor = _Audit(context, database, systems, progress, scratch_db)
         auditor.report = AuditReport(started=_now(context), mapping=mapping)
         for kind in kinds:
@@ -86,14 +86,14 @@ def _now(context: Context) -> str:
     return datetime.fromtimestamp(context.clock.now(), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def rules_name(context: Context, kind: Kind) -> str:
+def digest_cache_key(context: Context, kind: Kind) -> str:
     """Return a cache key for a kind's digests.
 
     It covers the digest format, the mapping, the synchronized fields and the sides that request records on
     demand.
     """
     dependencies = ",".join([*(field.name for field in kind.fields if field.only is None), *kind.asks])
-    return f"{DIGESTS} {kind.name} {kind_hash(context.mappings[kind.name].rule)} {dependencies}"
+    return f"{DIGEST_VERSION} {kind.name} {kind_hash(context.mappings[kind.name].rule)} {dependencies}"
 
 
 class _Audit:
@@ -107,7 +107,7 @@ class _Audit:
         database: Database,
         systems: Mapping[Side, System],
         progress: Progress,
-        scratch_db: NotesDb,
+        scratch_db: ScratchDb,
     ) -> None:
         self._context, self._database, self._systems = context, database, systems
         self._progress, self._scratch_db = progress, scratch_db
@@ -117,7 +117,7 @@ class _Audit:
 
     async def compare(self, kind: Kind) -> None:
         """Read and compare all records of one kind."""
-        cipher, rules = self._context.cipher, rules_name(self._context, kind)
+        cipher, rules = self._context.cipher, digest_cache_key(self._context, kind)
         secret = None if kind.personal else cipher.blind("audit", rules)
         digester = self.digesters[kind.name] = Digester(kind, secret, cipher.blind("audit", "references"))
         reader = Reader(self._context, self._database, self._systems, partial(self._progress, kind.name))
@@ -131,7 +131,7 @@ class _Audit:
         counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
         counts.recalled, counts.from_list = reader.recalled, reader.from_list
         await self._compare_totals(kind, counts, reader)
-        batches = comparison.unsettled()
+        batches = comparison.mismatches()
         while (batch := await asyncio.to_thread(next, batches, None)) is not None:
             await self._classify_batch(kind, counts, batch)
         await self._find_orphans(kind, counts, comparison)
@@ -164,32 +164,32 @@ class _Audit:
 
     async def _classify_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[Judged]) -> None:
         locations = [location for mismatch in batch for location in _locations(mismatch)]
-        known = await self._database.read(partial(standings, kind=kind.name, locations=locations))
+        known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
         for mismatch in batch:
             self._classify(kind, counts, mismatch, known)
 
     def _classify(
-        self, kind: Kind, counts: KindCounts, mismatch: Judged, known: Mapping[Place, KnownPair]
+        self, kind: Kind, counts: KindCounts, mismatch: Judged, known: Mapping[RecordLocation, KnownPair]
     ) -> None:
         """Count a mismatch as a replaced record or a known difference, or add it to the suspects."""
         owners = [known[location] for location in _locations(mismatch) if location in known]
         known_pair = owners[0] if owners else None
-        what = named(mismatch.what, mismatch.versions, known_pair)
+        what = refine_finding_type(mismatch.what, mismatch.versions, known_pair)
         if what == "duplicate":
             known_pair = next((owner for owner in owners if owner.state == PairState.AMBIGUOUS), None)
         if what != "orphan":
             counts.differ_in(mismatch.fields)
         side = next(side for side in BOTH if mismatch.refs[side])
         missing = what == MISSING_AT[side.other]
-        if missing and is_former(kind, side, mismatch.refs[side] or "", known_pair):
+        if missing and is_replaced(kind, side, mismatch.refs[side] or "", known_pair):
             counts.former += 1
             return
         foreign = (
             missing
-            and belongs_nowhere(kind, side.other)
+            and cannot_be_created(kind, side.other)
             and (known_pair is None or known_pair.state == PairState.FOREIGN)
         )
-        state, unexplained = excuse(kind, what, mismatch.fields, known_pair)
+        state, unexplained = explain_difference(kind, what, mismatch.fields, known_pair)
         if state is not None and not foreign:
             counts.enter_known(what, state)
             return
@@ -230,7 +230,7 @@ def _verdict_without_recheck(suspect: Suspect, foreign: bool) -> RecheckVerdict:
     return RecheckVerdict(account="foreign" if foreign else suspect.what, finding=finding)
 
 
-def _locations(mismatch: Judged) -> list[Place]:
+def _locations(mismatch: Judged) -> list[RecordLocation]:
     locations = [(side, ref) for side in BOTH if (ref := mismatch.refs.get(side))]
     return locations + [(locations[0][0], ref) for ref in mismatch.others]
 
@@ -245,5 +245,5 @@ def _initial_counts(kind: Kind, comparison: Comparison) -> KindCounts:
         if category in ("no_consent", "expired"):
             counts.enter(category, count)
     for category, count in comparison.settled().items():
-        counts.enter(lone_account(kind) if category == "rejected" else category, count)
+        counts.enter(one_sided_category(kind) if category == "rejected" else category, count)
     return counts

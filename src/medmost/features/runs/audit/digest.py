@@ -19,7 +19,7 @@ import orjson
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 
-WIDTH = 8
+DIGEST_BYTES = 8
 """The size of a digest in bytes. Two different values collide with a probability of 1 in 2**64."""
 
 
@@ -65,7 +65,7 @@ class Digester:
         self._salted = (
             not kind.releases_key
         )  # if keys can be released, paired records may have different keys
-        self.nothing = "0" * (2 * WIDTH * len(synced_fields))
+        self.nothing = "0" * (2 * DIGEST_BYTES * len(synced_fields))
 
     def note(
         self, observation: Observation, reading: Reading | None, *, readable: bool, doc: int | None = None
@@ -88,14 +88,14 @@ class Digester:
             expiry(self.kind, fields),
             key,
             self.kind.key_released(fields),
-            alone(self.kind, observation.side, fields),
+            is_valid_alone(self.kind, observation.side, fields),
             tuple(self.place(parent, fields.get(name)) for name, parent in self.kind.parents.items()),
             self.digests(fields, key),
         )
 
     def document(self, doc: Doc) -> int:
         """Return the digest of a document as its system returned it, including the version."""
-        return _to_int(blake2b(orjson.dumps(doc), digest_size=WIDTH, key=self._secret).digest())
+        return _to_int(blake2b(orjson.dumps(doc), digest_size=DIGEST_BYTES, key=self._secret).digest())
 
     def key(self, fields: Fields) -> int | None:
         """Return the digest of a record's natural key, or None if it has no key."""
@@ -109,10 +109,10 @@ class Digester:
 
     def digests(self, fields: Fields, key: int | None = None) -> str:
         """Return the concatenated digests of all synchronized fields. An empty field has all zeros."""
-        salt, parts = (key if key is not None and self._salted else 0).to_bytes(WIDTH), []
+        salt, parts = (key if key is not None and self._salted else 0).to_bytes(DIGEST_BYTES), []
         for name, normalize, secret in self._fields:
             value = normalize(fields.get(name))
-            parts.append(bytes(WIDTH) if value is None else _digest(secret + salt + value))
+            parts.append(bytes(DIGEST_BYTES) if value is None else _digest(secret + salt + value))
         return b"".join(parts).hex()
 
     def differing(self, a: Fields, b: Fields) -> list[str]:
@@ -124,14 +124,14 @@ class Digester:
 
 def _digest(secret_and_value: bytes) -> bytes:
     """Hash a value with its secret as a prefix, which is safe with BLAKE2 and faster than its keyed mode."""
-    return blake2b(secret_and_value, digest_size=WIDTH).digest()
+    return blake2b(secret_and_value, digest_size=DIGEST_BYTES).digest()
 
 
 def _to_int(digest: bytes) -> int:
     return int.from_bytes(digest)
 
 
-def alone(kind: Kind, side: Side, fields: Fields) -> bool:
+def is_valid_alone(kind: Kind, side: Side, fields: Fields) -> bool:
     """Return whether a record is in sync even though the other system has no counterpart.
 
     This is the case if the other system requests such records on demand, or if the record is marked as

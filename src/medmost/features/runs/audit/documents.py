@@ -10,14 +10,14 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from medmost.domain.record import Side
-from medmost.features.runs.audit.known_state import standings
+from medmost.features.runs.audit.known_state import find_known_pairs
 from medmost.features.runs.audit.schemas import Finding
 from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
-from medmost.systems.channels import Channelled, RegisterDifference, Registering
+from medmost.systems.channels import ChannelRouter, RegistryChannel, RegistryDifference
 from medmost.systems.contract import System
 
 G = Side.GOSUSLUGI
@@ -25,10 +25,10 @@ PLANS = {"document_lost": f"{G} create", "document_unknown": "person"}
 """The repair plan for each type of finding. A lost document is submitted again."""
 
 
-def register_of(systems: Mapping[Side, System], kind: str) -> Registering | None:
+def registry_for(systems: Mapping[Side, System], kind: str) -> RegistryChannel | None:
     """Return the registry that confirms the records of a kind, or None if there is none."""
     system = systems.get(G)
-    return system.register_of(kind) if isinstance(system, Channelled) else None
+    return system.registry_channel(kind) if isinstance(system, ChannelRouter) else None
 
 
 async def document_findings(
@@ -38,16 +38,16 @@ async def document_findings(
 
     Errors from the registry are propagated.
     """
-    registry = register_of(systems, kind)
+    registry = registry_for(systems, kind)
     differences = await registry.compare_with_register(kind) if registry is not None else []
     return await database.read(partial(_findings, context=context, kind=kind, differences=differences))
 
 
 def _findings(
-    tx: Transaction, context: Context, kind: str, differences: Sequence[RegisterDifference]
+    tx: Transaction, context: Context, kind: str, differences: Sequence[RegistryDifference]
 ) -> list[Finding]:
     locations = [(G, difference.ref) for difference in differences if difference.what == "document_lost"]
-    known = standings(tx, kind, locations)
+    known = find_known_pairs(tx, kind, locations)
     rows = pairs.by_ids(tx, context.cipher, {owner.pair for owner in known.values()})
     findings = []
     for difference in differences:
@@ -66,9 +66,9 @@ def _findings(
     return findings
 
 
-async def hand_in_again(systems: Mapping[Side, System], finding: Finding) -> bool:
+async def resubmit_document(systems: Mapping[Side, System], finding: Finding) -> bool:
     """Submit a lost document again. Return False if an operator has to fix the finding instead."""
-    registry, ref = register_of(systems, finding.kind), finding.refs.get(G.value)
+    registry, ref = registry_for(systems, finding.kind), finding.refs.get(G.value)
     if finding.what != "document_lost" or registry is None or not ref:
         return False
     return await registry.register_again(finding.kind, ref)

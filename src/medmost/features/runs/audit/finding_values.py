@@ -9,11 +9,11 @@ import msgspec
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
-from medmost.features.common.service import code_words, field_title
+from medmost.features.common.service import coded_value_labels, field_title
 from medmost.features.runs.audit.schemas import Finding
 from medmost.features.runs.schemas import FieldValues, ShowFindingValues, ShowRun
 from medmost.features.runs.service import show_run
-from medmost.systems.http.limits import calling_for
+from medmost.systems.http.limits import request_purpose
 
 
 async def show_finding_values(app: App, request: ShowFindingValues) -> list[FieldValues]:
@@ -31,7 +31,7 @@ async def show_finding_values(app: App, request: ShowFindingValues) -> list[Fiel
     finding = msgspec.convert(findings[request.number], Finding)
     values_by_side = {side: await _fetch_fields(app, finding, side) for side in BOTH}
     fields = finding.fields or [field.name for field in app.context.kind(finding.kind).fields]
-    codes = code_words(app, finding.kind)
+    codes = coded_value_labels(app, finding.kind)
     return [
         FieldValues(
             title=field_title(app, finding.kind, name),
@@ -49,7 +49,7 @@ async def _fetch_fields(app: App, finding: Finding, side: Side) -> dict[str, Any
     ref = finding.refs.get(side.value)
     if not ref:
         return {}
-    with calling_for("interactive"):  # a user is waiting for the response
+    with request_purpose("interactive"):  # a user is waiting for the response
         observation = await app.systems[side].read(finding.kind, ref)
     reading = app.context.map_observation(observation).reading if observation is not None else None
     return reading.fields if reading is not None else {}

@@ -18,7 +18,7 @@ from medmost.domain.states import PairState
 from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, WaitReason
 from medmost.store.records import conflicts, deliveries, pairs
 from medmost.store.records import refs as record_refs
-from medmost.store.transaction import Transaction, ask_of
+from medmost.store.transaction import Transaction, query_in
 
 OPEN_STATES = frozenset(("invalid", "foreign", "refused", "ambiguous", "quarantined", "no_consent"))
 """The pair states that explain a difference in any field, because the pair is waiting for a user."""
@@ -39,14 +39,16 @@ class KnownPair(msgspec.Struct, frozen=True):
     reasons: frozenset[str] = frozenset()  # the wait reasons of its deliveries
 
 
-Place = tuple[Side, str]
+RecordLocation = tuple[Side, str]
 """The location of a record: its side and reference."""
 
 
-def standings(tx: Transaction, kind: str, locations: Iterable[Place]) -> dict[Place, KnownPair]:
+def find_known_pairs(
+    tx: Transaction, kind: str, locations: Iterable[RecordLocation]
+) -> dict[RecordLocation, KnownPair]:
     """Return the pair of each record, keyed by location. Records that belong to no pair are omitted."""
     unique = list(dict.fromkeys(locations))
-    owners: dict[Place, int] = {}
+    owners: dict[RecordLocation, int] = {}
     for side in BOTH:
         refs = [ref for ref_side, ref in unique if ref_side is side]
         for ref, (pair, _) in record_refs.find(tx, kind, side.value, refs).items():
@@ -81,14 +83,14 @@ def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
     return known_pairs
 
 
-def bound_refs(tx: Transaction, kind: str, after: int, limit: int) -> tuple[list[tuple[str, str]], int]:
+def paired_refs(tx: Transaction, kind: str, after: int, limit: int) -> tuple[list[tuple[str, str]], int]:
     """Return a page of paired (Gosuslugi, EMIAS) references, and the next cursor (0 at the end)."""
     ids = pairs.open_ids(tx, kind, after, limit)
-    rows = ask_of(tx, "SELECT g_ref, e_ref FROM pair WHERE id IN (?…)", (), ids)
+    rows = query_in(tx, "SELECT g_ref, e_ref FROM pair WHERE id IN (?…)", (), ids)
     return [(g, e) for g, e in rows if g and e], ids[-1] if ids else 0
 
 
-def held_documents(
+def stored_documents(
     tx: Transaction, cipher: Cipher, kind: str, side: Side, refs: Sequence[str]
 ) -> dict[str, Doc]:
     """Return the stored documents of these records by reference. Records without one are omitted."""
@@ -98,7 +100,7 @@ def held_documents(
     return {ref: doc for ref, doc in documents if ref is not None and doc is not None}
 
 
-def excuse(
+def explain_difference(
     kind: Kind, what: str, fields: Sequence[str], known_pair: KnownPair | None
 ) -> tuple[str | None, list[str]]:
     """Return the open state that explains a difference, and the fields that remain unexplained.
@@ -123,7 +125,7 @@ def excuse(
     return None, list(fields)
 
 
-def is_former(kind: Kind, side: Side, ref: str, known_pair: KnownPair | None) -> bool:
+def is_replaced(kind: Kind, side: Side, ref: str, known_pair: KnownPair | None) -> bool:
     """Return whether another record replaced this record in its pair, as when EMIAS moves a visit."""
     return (
         known_pair is not None
@@ -133,12 +135,12 @@ def is_former(kind: Kind, side: Side, ref: str, known_pair: KnownPair | None) ->
     )
 
 
-def belongs_nowhere(kind: Kind, missing_at: Side) -> bool:
+def cannot_be_created(kind: Kind, missing_at: Side) -> bool:
     """Return whether records cannot be created at `missing_at`, which makes an unmatched record foreign."""
     return kind.source is missing_at or missing_at not in kind.creates
 
 
-def lone_account(kind: Kind) -> str:
+def one_sided_category(kind: Kind) -> str:
     """Return the report category for records that are valid on one side only.
 
     This is normal if a side requests records on demand, so such records count as in sync.
@@ -146,7 +148,7 @@ def lone_account(kind: Kind) -> str:
     return "level" if kind.asks else "rejected"
 
 
-def named(what: str, versions: Mapping[Side, int | None], known_pair: KnownPair | None) -> str:
+def refine_finding_type(what: str, versions: Mapping[Side, int | None], known_pair: KnownPair | None) -> str:
     """Return `neither_changed` if the records differ but are unchanged since they were in sync, else `what`.
 
     The merge writes nothing in that case (rule: change-per-field), so only an audit can detect it.

@@ -12,7 +12,7 @@ from medmost.features.runs.store import Run
 
 def compared_periods(previous_runs: Sequence[Run], current_runs: Sequence[Run]) -> tuple[Period, Period]:
     """Summarize both periods with the same keys. A kind or problem type that is missing from one is 0."""
-    previous, current = summed(previous_runs), summed(current_runs)
+    previous, current = summarize_period(previous_runs), summarize_period(current_runs)
     for name in ("by_what", "by_kind"):
         names = sorted({*getattr(previous, name), *getattr(current, name)})
         for period in (previous, current):
@@ -20,7 +20,7 @@ def compared_periods(previous_runs: Sequence[Run], current_runs: Sequence[Run]) 
     return previous, current
 
 
-def summed(runs: Sequence[Run]) -> Period:
+def summarize_period(runs: Sequence[Run]) -> Period:
     """Aggregate the summaries of these audits."""
     summaries = [run.summary for run in runs if "objects" in run.summary]
     period, shares = Period(audits=len(summaries)), []
@@ -29,7 +29,7 @@ def summed(runs: Sequence[Run]) -> Period:
         period.objects = summary["objects"]
         period.found += summary["findings"]
         period.repaired += summary.get("repaired", 0)
-        shares.append(level_share(summary))
+        shares.append(in_sync_share(summary))
         for kind, counts in summary["kinds"].items():
             period.by_kind[kind] = period.by_kind.get(kind, 0) + counts["findings"]
             for what in get_args(What):
@@ -40,6 +40,6 @@ def summed(runs: Sequence[Run]) -> Period:
     return period
 
 
-def level_share(summary: dict[str, Any]) -> float | None:
+def in_sync_share(summary: dict[str, Any]) -> float | None:
     """Return the percentage of an audit's objects that were in sync, or None if it compared no objects."""
     return 100 * summary["level"] / summary["objects"] if summary.get("objects") else None

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from medmost.domain.kinds import Kind
-from medmost.features.runs.audit.report import check_target, file_of, written
+from medmost.features.runs.audit.report import check_target, render_report, write_report_file
 from medmost.features.runs.audit.report_text import Lang, word
 from medmost.features.runs.schemas import Period
 from medmost.files.reports import Sheet
@@ -38,7 +38,7 @@ def write_period(
     }
     periods = {"days": days, "present": current, "former": previous}
     suffix = check_target(path).suffix.lower()
-    written(path, file_of(periods, suffix, "period.html", sheets, lang, days=days))
+    write_report_file(path, render_report(periods, suffix, "period.html", sheets, lang, days=days))
 
 
 def _total_rows(previous: Period, current: Period, lang: Lang) -> list[list[Any]]:

@@ -17,16 +17,16 @@ from medmost.domain.errors import Transient
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Observation, Side
 from medmost.domain.states import PairState
-from medmost.features.runs.audit.digest import Digester, alone, expiry
+from medmost.features.runs.audit.digest import Digester, expiry, is_valid_alone
 from medmost.features.runs.audit.known_state import (
     KnownPair,
-    Place,
-    belongs_nowhere,
-    excuse,
-    is_former,
-    lone_account,
-    named,
-    standings,
+    RecordLocation,
+    cannot_be_created,
+    explain_difference,
+    find_known_pairs,
+    is_replaced,
+    one_sided_category,
+    refine_finding_type,
 )
 from medmost.features.runs.audit.schemas import MISSING_AT, Finding, What
 from medmost.store.database import Database
@@ -36,11 +36,11 @@ from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import System
 
 _T = TypeVar("_T")
-PAUSES = (0.0, 2.0, 5.0)
+RECHECK_DELAYS = (0.0, 2.0, 5.0)
 """The delay before each round of checks, in seconds."""
-YOUNG = 900.0
+RECENT_CHANGE_SECONDS = 900.0
 """The time in seconds within which a change may not have been received yet: the maximum polling interval."""
-AT_ONCE = 16
+MAX_CONCURRENT_READS = 16
 
 
 class Suspect(msgspec.Struct, kw_only=True):
@@ -54,7 +54,7 @@ class Suspect(msgspec.Struct, kw_only=True):
     fields: list[str] = []
 
     @property
-    def places(self) -> list[Place]:
+    def places(self) -> list[RecordLocation]:
         duplicates = [(side, ref) for side in BOTH for ref in self.others if self.refs.get(side)]
         return [(side, ref) for side in BOTH if (ref := self.refs.get(side))] + duplicates
 
@@ -91,11 +91,11 @@ class Rechecker:
         database: Database,
         systems: Mapping[Side, System],
         digesters: Mapping[str, Digester],
-        pauses: Sequence[float] = PAUSES,
+        pauses: Sequence[float] = RECHECK_DELAYS,
     ) -> None:
         self._context, self._database, self._systems = context, database, systems
         self._digesters, self._pauses = digesters, pauses
-        self._semaphore = asyncio.Semaphore(AT_ONCE)
+        self._semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
 
     async def settle(self, suspects: Sequence[Suspect]) -> list[tuple[Suspect, RecheckVerdict]]:
         """Return a verdict for each suspect. Errors from the systems are propagated."""
@@ -123,7 +123,7 @@ class Rechecker:
             return RecheckVerdict(
                 account=check.what, finding=_finding(suspect, check) if check.what == "foreign" else None
             )
-        state, fields = excuse(kind, check.what, check.fields, check.standing)
+        state, fields = explain_difference(kind, check.what, check.fields, check.standing)
         if state is not None:
             return RecheckVerdict(account=check.what, state=state)
         check.fields = fields
@@ -134,19 +134,21 @@ class Rechecker:
 
     # ------------------------------------------------------------ checks
     async def _check_all(self, suspects: Sequence[Suspect]) -> list[_CheckResult]:
-        locations: dict[str, list[Place]] = {}
+        locations: dict[str, list[RecordLocation]] = {}
         for suspect in suspects:
             locations.setdefault(suspect.kind, []).extend(suspect.places)
 
-        def query(tx: Transaction) -> dict[str, dict[Place, KnownPair]]:
-            return {kind: standings(tx, kind, kind_locations) for kind, kind_locations in locations.items()}
+        def query(tx: Transaction) -> dict[str, dict[RecordLocation, KnownPair]]:
+            return {
+                kind: find_known_pairs(tx, kind, kind_locations) for kind, kind_locations in locations.items()
+            }
 
         known = await self._database.read(query)
         return list(
             await asyncio.gather(*(self._check(suspect, known[suspect.kind]) for suspect in suspects))
         )
 
-    async def _check(self, suspect: Suspect, known: Mapping[Place, KnownPair]) -> _CheckResult:
+    async def _check(self, suspect: Suspect, known: Mapping[RecordLocation, KnownPair]) -> _CheckResult:
         if suspect.what == "duplicate" and suspect.others:
             return await self._check_duplicates(suspect, known)
         if suspect.what == "orphan":
@@ -182,7 +184,7 @@ class Rechecker:
             check.key = self._context.kind(suspect.kind).masked_key(_fields(record))
             check.young = any(self._is_recent(record.observation) for record in present.values())
             check.what, check.fields = await self._classify(suspect.kind, present, known_pair)
-            check.what = named(check.what, versions, known_pair)
+            check.what = refine_finding_type(check.what, versions, known_pair)
         return check
 
     async def _classify(
@@ -212,16 +214,18 @@ class Rechecker:
             differing = digester.differing(*(_fields(present[side]) for side in BOTH))
             return ("differing", differing) if differing else ("level", [])
         (side, only), *_ = present.items()
-        if alone(kind, side, _fields(only)):
-            return lone_account(kind), []
-        if is_former(kind, side, only.observation.ref, known_pair):
+        if is_valid_alone(kind, side, _fields(only)):
+            return one_sided_category(kind), []
+        if is_replaced(kind, side, only.observation.ref, known_pair):
             return "former", []
         unknown = known_pair is None or known_pair.state == PairState.FOREIGN
-        if unknown and belongs_nowhere(kind, side.other):
+        if unknown and cannot_be_created(kind, side.other):
             return "foreign", []
         return MISSING_AT[side.other], []
 
-    async def _check_duplicates(self, suspect: Suspect, known: Mapping[Place, KnownPair]) -> _CheckResult:
+    async def _check_duplicates(
+        self, suspect: Suspect, known: Mapping[RecordLocation, KnownPair]
+    ) -> _CheckResult:
         """Recheck records on one side that had the same key. They are duplicates if two still hold it."""
         kind = self._context.kind(suspect.kind)
         side = next(side for side in BOTH if suspect.refs.get(side))
@@ -252,7 +256,9 @@ class Rechecker:
             known,
         )
 
-    async def _check_orphan(self, suspect: Suspect, known: Mapping[Place, KnownPair]) -> _CheckResult:
+    async def _check_orphan(
+        self, suspect: Suspect, known: Mapping[RecordLocation, KnownPair]
+    ) -> _CheckResult:
         """Search for an orphan's parent, which may have been created after the parent kind was read."""
         side = next(side for side in BOTH if suspect.refs.get(side))
         kind, (field,) = self._context.kind(suspect.kind), suspect.fields
@@ -309,7 +315,7 @@ class Rechecker:
     def _is_recent(self, observation: Observation) -> bool:
         return (
             observation.stamp is not None
-            and abs(self._context.clock.now() - observation.stamp.timestamp()) < YOUNG
+            and abs(self._context.clock.now() - observation.stamp.timestamp()) < RECENT_CHANGE_SECONDS
         )
 
 

@@ -14,8 +14,13 @@ import msgspec
 
 from medmost.domain.record import BOTH, Observation, Side
 from medmost.domain.stages import Stage
-from medmost.features.runs.audit.documents import PLANS, hand_in_again
-from medmost.features.runs.audit.known_state import KnownPair, Place, excuse, standings
+from medmost.features.runs.audit.documents import PLANS, resubmit_document
+from medmost.features.runs.audit.known_state import (
+    KnownPair,
+    RecordLocation,
+    explain_difference,
+    find_known_pairs,
+)
 from medmost.features.runs.audit.schemas import MISSING_AT, Finding
 from medmost.features.runs.schemas import Repaired
 from medmost.store.controls import stages
@@ -28,9 +33,9 @@ from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import System
 
 PAGE = 100
-AT_ONCE = 16
-TO_ENTER = {MISSING_AT[side]: f"enter_{side}" for side in BOTH}
-MOST_PLANNED = 500
+MAX_CONCURRENT_READS = 16
+MANUAL_ACTIONS = {MISSING_AT[side]: f"enter_{side}" for side in BOTH}
+MAX_PLANNED_FINDINGS = 500
 """The maximum number of findings that get a repair plan, because each plan reads the records again."""
 
 
@@ -44,7 +49,7 @@ class _RollbackPlan(Exception):
 class _BatchResult(msgspec.Struct):
     learned: int
     mended: dict[int, RepairResult]
-    known: dict[Place, KnownPair]
+    known: dict[RecordLocation, KnownPair]
 
 
 async def repair(
@@ -60,7 +65,7 @@ async def repair(
     double_entry_kinds = await database.read(_double_entry_kinds)
     for finding in findings:
         if finding.what in PLANS:
-            resubmitted = await hand_in_again(systems, finding)
+            resubmitted = await resubmit_document(systems, finding)
             totals.queued += resubmitted
             totals.left += [] if resubmitted else [finding]
     for kind in context.mappings:  # parents first
@@ -126,7 +131,7 @@ async def plan(
     for kind in context.mappings:
         kind_findings = [
             finding
-            for finding in findings[:MOST_PLANNED]
+            for finding in findings[:MAX_PLANNED_FINDINGS]
             if finding.kind == kind and finding.what not in PLANS
         ]
         for start in range(0, len(kind_findings), PAGE):
@@ -144,7 +149,7 @@ async def plan(
                         and finding.what != "orphan"
                         and not finding.plan.startswith("person ")
                     ):
-                        finding.plan = f"person {TO_ENTER.get(finding.what, 'correct')}"
+                        finding.plan = f"person {MANUAL_ACTIONS.get(finding.what, 'correct')}"
 
 
 def _double_entry_kinds(tx: Transaction) -> set[str]:
@@ -157,7 +162,7 @@ def _repair_and_roll_back(
     context: Context,
     batch: Sequence[Finding],
     records: Sequence[MappedObservation],
-    lost: Sequence[Place],
+    lost: Sequence[RecordLocation],
 ) -> None:
     raise _RollbackPlan(_repair_batch(tx, context, batch, records, lost, ""))
 
@@ -167,12 +172,12 @@ def _repair_batch(
     context: Context,
     batch: Sequence[Finding],
     records: Sequence[MappedObservation],
-    lost: Sequence[Place],
+    lost: Sequence[RecordLocation],
     correlation: str,
 ) -> _BatchResult:
     kind = batch[0].kind
     learned = ingest_mapped(tx, context, records, act=REPAIR, correlation=correlation).number
-    known = standings(tx, kind, _locations(batch))
+    known = find_known_pairs(tx, kind, _locations(batch))
     tasks = []
     for finding in batch:
         owner = _owner(finding, known)
@@ -180,10 +185,10 @@ def _repair_batch(
             gone = [side for side, ref in lost if owner.refs[side] == ref]
             tasks.append(RepairTask(owner.pair, finding.fields, gone))
     results = repair_pairs(tx, context, REPAIR, tasks, correlation)
-    return _BatchResult(learned, results, standings(tx, kind, _locations(batch)))
+    return _BatchResult(learned, results, find_known_pairs(tx, kind, _locations(batch)))
 
 
-def _owner(finding: Finding, known: Mapping[Place, KnownPair]) -> KnownPair | None:
+def _owner(finding: Finding, known: Mapping[RecordLocation, KnownPair]) -> KnownPair | None:
     return next((known[location] for location in _locations([finding]) if location in known), None)
 
 
@@ -201,7 +206,7 @@ def _count_outcome(
 
 
 def _is_listed(context: Context, finding: Finding, owner: KnownPair) -> bool:
-    return excuse(context.kind(finding.kind), finding.what, finding.fields, owner)[0] is not None
+    return explain_difference(context.kind(finding.kind), finding.what, finding.fields, owner)[0] is not None
 
 
 def _describe_plan(context: Context, finding: Finding, result: _BatchResult) -> str:
@@ -220,13 +225,13 @@ def _describe_plan(context: Context, finding: Finding, result: _BatchResult) -> 
 
 async def _fetch_records(
     context: Context, database: Database, systems: Mapping[Side, System], batch: Sequence[Finding]
-) -> tuple[list[MappedObservation], list[Place]]:
+) -> tuple[list[MappedObservation], list[RecordLocation]]:
     """Return the current records, and the locations at which a record no longer exists.
 
     If a finding has no reference for one side, the reference stored in its pair is read instead.
     """
-    kind, locations, semaphore = batch[0].kind, _locations(batch), asyncio.Semaphore(AT_ONCE)
-    known = await database.read(partial(standings, kind=kind, locations=locations))
+    kind, locations, semaphore = batch[0].kind, _locations(batch), asyncio.Semaphore(MAX_CONCURRENT_READS)
+    known = await database.read(partial(find_known_pairs, kind=kind, locations=locations))
     locations += [(side, ref) for owner in known.values() for side, ref in owner.refs.items() if ref]
     locations = list(dict.fromkeys(locations))
 
@@ -246,8 +251,8 @@ async def _fetch_records(
     ]
 
 
-def _locations(findings: Sequence[Finding]) -> list[Place]:
-    locations: list[Place] = []
+def _locations(findings: Sequence[Finding]) -> list[RecordLocation]:
+    locations: list[RecordLocation] = []
     for finding in findings:
         for side in BOTH:
             ref = finding.refs.get(side.value)

@@ -16,17 +16,17 @@ import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
-from medmost.features.runs.audit.period import level_share
-from medmost.features.runs.audit.report_text import WORDS, Lang, Words, word
+from medmost.features.runs.audit.period import in_sync_share
+from medmost.features.runs.audit.report_text import LABELS, Labels, Lang, word
 from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
 from medmost.features.runs.store import Run
 from medmost.files.access import reason
 from medmost.files.reports import Sheet, page, workbook
 
 SUFFIXES = (".json", ".html", ".xlsx")
-ACCOUNTS = tuple(name for name, annotation in KindCounts.__annotations__.items() if annotation == "int")
+CATEGORIES = tuple(name for name, annotation in KindCounts.__annotations__.items() if annotation == "int")
 COLUMNS = ("kind", "what", "key", "fields", "ref_gosuslugi", "ref_emias", "plan")
-BESIDE = ("kind", "system", "said", "read", "held")
+RECORD_COUNT_COLUMNS = ("kind", "system", "said", "read", "held")
 
 
 def check_target(path: Path) -> Path:
@@ -53,7 +53,7 @@ def write_report(
     Raises:
         Fatal: MM-AUDIT-REPORT if the suffix is unsupported or the file cannot be written.
     """
-    written(path, report_file(report, check_target(path).suffix.lower(), kinds, lang, trend))
+    write_report_file(path, report_file(report, check_target(path).suffix.lower(), kinds, lang, trend))
 
 
 def report_file(
@@ -64,14 +64,14 @@ def report_file(
     variables: dict[str, Any] = {
         "report": report,
         "titles": titles,
-        "accounts": ACCOUNTS,
+        "accounts": CATEGORIES,
         "bars": bars(report),
         "line": line(trend),
     }
-    return file_of(report.as_json(), suffix, "audit.html", sheets, lang, **variables)
+    return render_report(report.as_json(), suffix, "audit.html", sheets, lang, **variables)
 
 
-def file_of(
+def render_report(
     data: Any,
     suffix: str,
     template: str,
@@ -79,7 +79,7 @@ def file_of(
     lang: Lang,
     *,
     package: str = "medmost.features.runs.audit",
-    words: Words = WORDS,
+    words: Labels = LABELS,
     **variables: Any,
 ) -> bytes:
     """Render a report as JSON, an HTML page or a workbook.
@@ -97,7 +97,7 @@ def file_of(
     ).encode()
 
 
-def written(path: Path, content: bytes) -> None:
+def write_report_file(path: Path, content: bytes) -> None:
     """Write a report file. A new file is readable only by its owner.
 
     Raises:
@@ -133,15 +133,15 @@ def _sheets(report: AuditReport, kinds: Mapping[str, Kind], lang: Lang) -> dict[
     counts = report.kinds.values()
     return {
         "objects": Sheet(
-            labels("kind", *ACCOUNTS),
+            labels("kind", *CATEGORIES),
             [
-                [titles[kind], *(getattr(kind_counts, name) for name in ACCOUNTS)]
+                [titles[kind], *(getattr(kind_counts, name) for name in CATEGORIES)]
                 for kind, kind_counts in report.kinds.items()
             ],
         ),
         "listed": findings_sheet(report.findings, sum(kind_counts.findings for kind_counts in counts)),
         "by_field": Sheet(labels("kind", "fields", "number"), _field_rows(report, kinds, lang)),
-        "beside": Sheet(labels(*BESIDE), _record_count_rows(report, titles, lang)),
+        "beside": Sheet(labels(*RECORD_COUNT_COLUMNS), _record_count_rows(report, titles, lang)),
         "foreign": findings_sheet(
             report.foreign, sum(kind_counts.foreign for kind_counts in counts), "foreign_list"
         ),
@@ -258,11 +258,11 @@ def bars(report: AuditReport) -> list[Bar]:
 
 def line(runs: Sequence[Run]) -> Line | None:
     """Return the trend chart, or None if there are fewer than two audits to plot."""
-    completed = [run for run in runs if run.state == "done" and level_share(run.summary) is not None]
+    completed = [run for run in runs if run.state == "done" and in_sync_share(run.summary) is not None]
     if len(completed) < 2:
         return None
     findings = [run.summary["findings"] for run in completed]
-    shares = [level_share(run.summary) or 0.0 for run in completed]
+    shares = [in_sync_share(run.summary) or 0.0 for run in completed]
     min_share = min(99.0, *shares)
     return Line(
         findings=_points([count / max(*findings, 1) for count in findings]),

@@ -8,7 +8,7 @@ from typing import Final, Literal
 from medmost.i18n.system_titles import TitledTexts
 
 Lang = Literal["ru", "en"]
-Words = Mapping[str, tuple[str, str]]
+Labels = Mapping[str, tuple[str, str]]
 """Russian and English labels, keyed by name."""
 
 _LABELS: Final[dict[str, tuple[str, str]]] = {
@@ -110,10 +110,10 @@ _LABELS: Final[dict[str, tuple[str, str]]] = {
 }
 
 
-WORDS: Final = TitledTexts(_LABELS)
+LABELS: Final = TitledTexts(_LABELS)
 
 
 def word(name: str, lang: Lang) -> str:
     """Return the label with this name in the given language."""
-    ru, en = WORDS[name]
+    ru, en = LABELS[name]
     return ru if lang == "ru" else en

@@ -11,7 +11,7 @@ import msgspec
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation, Side
 from medmost.features.runs.audit.digest import Digester, RecordDigest
-from medmost.features.runs.audit.known_state import bound_refs, held_documents
+from medmost.features.runs.audit.known_state import paired_refs, stored_documents
 from medmost.features.runs.audit.sql_compare import Comparison
 from medmost.store.database import Database
 from medmost.store.records import links
@@ -20,16 +20,16 @@ from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import Page, System
 from medmost.systems.http.limits import PURPOSE
 
-TRIES = 3
-RETRY_SECONDS, LONGEST_WAIT = 2.0, 60.0  # a per-minute rate limit resets within 60 seconds
-BOUND_PAGE = 10_000
-AT_ONCE = (3_000, 10_000)
+MAX_ATTEMPTS = 3
+RETRY_SECONDS, MAX_RETRY_SECONDS = 2.0, 60.0  # a per-minute rate limit resets within 60 seconds
+PAIR_PAGE_SIZE = 10_000
+CACHE_BATCH_LIMITS = (3_000, 10_000)
 """The minimum and maximum number of records in one lookup in the digest cache.
 
 Each lookup scans the entire cache, but the records of a batch are held in memory until it runs.
 """
 
-Told = Callable[[int, int | None], None]
+ProgressCallback = Callable[[int, int | None], None]
 """A callback that receives the number of records read and an estimated total, if a system reports one."""
 
 
@@ -40,7 +40,11 @@ class Reader:
     """
 
     def __init__(
-        self, context: Context, database: Database, systems: Mapping[Side, System], on_progress: Told
+        self,
+        context: Context,
+        database: Database,
+        systems: Mapping[Side, System],
+        on_progress: ProgressCallback,
     ) -> None:
         self._context, self._database, self._systems, self._on_progress = (
             context,
@@ -71,22 +75,24 @@ class Reader:
         """Load the existing pairs, because records that have released their key cannot be matched by key."""
         after = 0
         while True:
-            query = partial(bound_refs, kind=kind, after=after, limit=BOUND_PAGE)
+            query = partial(paired_refs, kind=kind, after=after, limit=PAIR_PAGE_SIZE)
             refs, after = await self._database.read(query)
             await asyncio.to_thread(comparison.bind, refs)
             if not after:
                 return
 
     async def _read_side(self, side: Side, comparison: Comparison, digester: Digester) -> None:
-        for retries_left in reversed(range(TRIES)):
+        for retries_left in reversed(range(MAX_ATTEMPTS)):
             self._read_counts[side], self.totals[side] = 0, None
             try:
                 PURPOSE.set("audit")  # this task's requests use the audit's share of the rate limit
                 batch: list[Observation] = []
                 batch_size = (
-                    min(AT_ONCE[1], max(AT_ONCE[0], comparison.notes // 100)) if comparison.notes else 1
+                    min(CACHE_BATCH_LIMITS[1], max(CACHE_BATCH_LIMITS[0], comparison.notes // 100))
+                    if comparison.notes
+                    else 1
                 )
-                async for page in one_ahead(self._systems[side].everything(digester.kind.name)):
+                async for page in prefetch_pages(self._systems[side].everything(digester.kind.name)):
                     batch += await self._with_stored_details(side, page.observations)
                     if len(batch) >= batch_size:
                         await self._add_records(side, batch, comparison, digester)
@@ -97,7 +103,7 @@ class Reader:
             except Transient as error:  # start again; a record that is read twice is counted once
                 if not retries_left:
                     raise
-                await asyncio.sleep(min(error.retry_after or RETRY_SECONDS, LONGEST_WAIT))
+                await asyncio.sleep(min(error.retry_after or RETRY_SECONDS, MAX_RETRY_SECONDS))
 
     async def _with_stored_details(
         self, side: Side, observations: Sequence[Observation]
@@ -108,7 +114,11 @@ class Reader:
             return list(observations)
         self.from_list += len(known_refs)
         query = partial(
-            held_documents, cipher=self._context.cipher, kind=observations[0].kind, side=side, refs=known_refs
+            stored_documents,
+            cipher=self._context.cipher,
+            kind=observations[0].kind,
+            side=side,
+            refs=known_refs,
         )
         docs = await self._database.read(query)
         return [
@@ -145,7 +155,7 @@ class Reader:
             self._context.map_page, [observation for observation, _ in uncached]
         )
         linked: set[bytes] = set()
-        if digester.kind.personal or self._context.cipher.knows_erased:
+        if digester.kind.personal or self._context.cipher.has_erasures:
             linked = await self._database.read(partial(self._linked_patients, records=records))
         return await asyncio.to_thread(self._digests, records, [doc for _, doc in uncached], linked, digester)
 
@@ -189,7 +199,7 @@ class Reader:
         )
 
 
-async def one_ahead(pages: AsyncIterator[Page]) -> AsyncIterator[Page]:
+async def prefetch_pages(pages: AsyncIterator[Page]) -> AsyncIterator[Page]:
     """Yield the pages, prefetching the next page while the caller processes the current page."""
     next_page = asyncio.ensure_future(anext(pages, None))
     try:

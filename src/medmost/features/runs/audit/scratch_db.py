@@ -14,19 +14,19 @@ from typing import Any
 
 import structlog
 
-from medmost.files.access import hand_over
-from medmost.files.tempdir import PrivateFolder
+from medmost.files.access import inherit_owner
+from medmost.files.tempdir import PrivateDirectory
 
 log = structlog.get_logger()
-PASSING, KEPT = "passing", "kept"
+TEMPORARY_DB, CACHE_DB = "passing", "kept"
 ROW_BYTES = 250
 """The maximum memory that a row needs during the comparison."""
 
-THREAD_MEMORY = 125
+THREAD_MEMORY_MB = 125
 """The megabytes that DuckDB needs for each thread. With less, it spills to disk unnecessarily."""
 
 
-class NotesDb:
+class ScratchDb:
     """A DuckDB database for record digests.
 
     `memory` is the memory limit in megabytes, regardless of the amount of data. `kept` is the path of the
@@ -36,19 +36,19 @@ class NotesDb:
     def __init__(self, memory: int = 512, kept: Path | None = None) -> None:
         import duckdb  # takes a sixth of a second to import, and only audits need it
 
-        self._spill = PrivateFolder()
+        self._spill = PrivateDirectory()
         self.folder = Path(self._spill.name)
-        self.rows_at_once = memory * 1_000_000 // ROW_BYTES
+        self.max_rows_per_batch = memory * 1_000_000 // ROW_BYTES
         config: dict[str, str | bool | int | float | list[str]] = {
             "memory_limit": f"{memory}MB",
-            "threads": str(max(1, min(os.cpu_count() or 1, memory // THREAD_MEMORY))),
+            "threads": str(max(1, min(os.cpu_count() or 1, memory // THREAD_MEMORY_MB))),
             "temp_directory": str(self.folder / "spill"),
             "preserve_insertion_order": "false",
             "autoinstall_known_extensions": "false",
             "autoload_known_extensions": "false",
         }
-        self.base = duckdb.connect(str(self.folder / f"{PASSING}.db"), config=config)
-        self.keeps = kept is not None and self._attach(kept)
+        self.base = duckdb.connect(str(self.folder / f"{TEMPORARY_DB}.db"), config=config)
+        self.has_cache = kept is not None and self._attach(kept)
 
     def _attach(self, path: Path) -> bool:
         """Attach the cache file. Return False if another audit has locked it.
@@ -59,9 +59,9 @@ class NotesDb:
 
         for can_retry in (True, False):
             try:
-                self.base.execute(f"ATTACH '{str(path).replace(chr(39), 2 * chr(39))}' AS {KEPT}")
+                self.base.execute(f"ATTACH '{str(path).replace(chr(39), 2 * chr(39))}' AS {CACHE_DB}")
                 path.chmod(0o600)
-                hand_over(path)
+                inherit_owner(path)
             except duckdb.IOException as error:
                 if "lock" in str(error):
                     log.info("audit cache is locked by another audit, mapping all records again")
@@ -79,12 +79,12 @@ class NotesDb:
 
     def home(self, *, passing: bool) -> str:
         """Return the name of the database for a kind's digests. `passing` selects the temporary database."""
-        return PASSING if passing or not self.keeps else KEPT
+        return TEMPORARY_DB if passing or not self.has_cache else CACHE_DB
 
     def run(self, query: str, values: Sequence[Any] = ()) -> Any:
         return self.base.execute(query, list(values))
 
-    def __enter__(self) -> NotesDb:
+    def __enter__(self) -> ScratchDb:
         return self
 
     def __exit__(

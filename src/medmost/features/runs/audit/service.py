@@ -11,7 +11,7 @@ import msgspec
 from medmost.app import App
 from medmost.domain.errors import Transient
 from medmost.domain.stages import Stage
-from medmost.features.common.service import known_kinds
+from medmost.features.common.service import resolve_kinds
 from medmost.features.runs import store as runs
 from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.audit.period import compared_periods
@@ -19,9 +19,9 @@ from medmost.features.runs.audit.period_report import write_period
 from medmost.features.runs.audit.repair import plan, release_quarantined, repair
 from medmost.features.runs.audit.report import check_target, finding_rows, write_report
 from medmost.features.runs.audit.schemas import AuditReport, Finding
-from medmost.features.runs.progress import Following, following, leading
+from medmost.features.runs.progress import RunTracker, hold_run_lease, track_run
 from medmost.features.runs.schemas import Audited, AuditNow, ComparedPeriods, Period, ShowPeriod
-from medmost.features.stages.gate import Refs, note_audit
+from medmost.features.stages.gate import Refs, record_audit_result
 from medmost.features.status.service import until_delivered
 from medmost.operations.progress import Progress
 from medmost.store.controls import stages as kind_stages
@@ -30,16 +30,16 @@ from medmost.store.transaction import Transaction
 
 DAY = 86400.0
 TREND_RUNS = 30
-NOTES = "audit-notes.db"
-NAMED = 50
+DIGEST_CACHE_FILE = "audit-notes.db"
+MAX_DISPLAYED_FINDINGS = 50
 """The maximum number of findings that are formatted for display. The report contains the full list."""
 
 
 async def audit_now(app: App, request: AuditNow, progress: Progress) -> Audited:
     """Read and compare both systems. Differences already waiting for an operator are not findings."""
-    kinds = known_kinds(app, request.kind)
+    kinds = resolve_kinds(app, request.kind)
     target = check_target(Path(request.report)) if request.report else None
-    async with leading(app, "audit", request), following(app, "audit", request, progress) as run:
+    async with hold_run_lease(app, "audit", request), track_run(app, "audit", request, progress) as run:
         report = await compare_all(app, kinds, run)
         result = await _process_report(app, request, report, run)
     titles, lang = {name: mapping.kind for name, mapping in app.context.mappings.items()}, request.lang
@@ -48,7 +48,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> Audited:
         for kind, counts in report.summary()["kinds"].items()
     ]
     unknown = [finding for finding in report.foreign if finding.what == "document_unknown"]
-    result["lines"] = finding_rows([*report.findings, *unknown][:NAMED], titles, lang)
+    result["lines"] = finding_rows([*report.findings, *unknown][:MAX_DISPLAYED_FINDINGS], titles, lang)
     stages = await app.database.read(kind_stages.stages)
     result["unsent"] = [
         {
@@ -80,11 +80,13 @@ async def compare_all(
         progress,
         mapping=app.mapping_hash,
         memory=min(app.config.audit.memory, max_memory_mb or app.config.audit.memory),
-        notes=app.config.folder / NOTES,
+        notes=app.config.folder / DIGEST_CACHE_FILE,
     )
 
 
-async def _process_report(app: App, request: AuditNow, report: AuditReport, run: Following) -> dict[str, Any]:
+async def _process_report(
+    app: App, request: AuditNow, report: AuditReport, run: RunTracker
+) -> dict[str, Any]:
     """Plan the repair and apply it if requested, then store the report and send notifications."""
     repaired = None
     try:
@@ -124,11 +126,11 @@ async def _update_gates(app: App, report: AuditReport, unresolved: list[Finding]
     differing: dict[str, list[Refs]] = {}
     for finding in unresolved:
         differing.setdefault(finding.kind, []).append(finding.refs)
-    await app.database.write(lambda tx: note_audit(tx, app.context, list(report.kinds), differing))
+    await app.database.write(lambda tx: record_audit_result(tx, app.context, list(report.kinds), differing))
 
 
 def _record_result(
-    tx: Transaction, app: App, run: Following, actor: str, report: AuditReport, out_of_sync: Collection[str]
+    tx: Transaction, app: App, run: RunTracker, actor: str, report: AuditReport, out_of_sync: Collection[str]
 ) -> None:
     """Write the journal entry, and an audit event for each kind in the `full` stage.
 

@@ -8,8 +8,8 @@ from typing import Final
 import msgspec
 
 from medmost.domain.record import Side
-from medmost.features.runs.audit.digest import WIDTH, Digester, RecordDigest
-from medmost.features.runs.audit.scratch_db import NotesDb
+from medmost.features.runs.audit.digest import DIGEST_BYTES, Digester, RecordDigest
+from medmost.features.runs.audit.scratch_db import ScratchDb
 
 COLUMNS: Final = (
     "side UTINYINT, ref VARCHAR, place UBIGINT, version BIGINT, doc UBIGINT, account VARCHAR, "
@@ -39,21 +39,23 @@ COUNT: Final = "SELECT count(*) FROM {table}"
 HIT: Final = (
     "CREATE OR REPLACE TEMP TABLE hit AS SELECT doc FROM {seen} WHERE doc IN (SELECT unnest($1::UBIGINT[]))"
 )
-AGAIN: Final = "INSERT INTO {again} SELECT doc FROM hit"
-TAKE_OVER: Final = (
+MARK_UNCHANGED: Final = "INSERT INTO {again} SELECT doc FROM hit"
+UPDATE_CACHE: Final = (
     "DELETE FROM {seen} WHERE doc IS NULL OR doc NOT IN (SELECT doc FROM {again})",
     "INSERT INTO {seen} SELECT * FROM {fresh}",
     "DROP TABLE {fresh}",
     "DROP TABLE {again}",
 )
 """The statements that update the cache: retain unchanged rows, delete the others and insert the new rows."""
-TWICE: Final = "INSERT INTO twice SELECT place FROM {seen} WHERE {part} GROUP BY place HAVING count(*) > 1"
-ODD: Final = """
+REPEATED_RECORDS: Final = (
+    "INSERT INTO twice SELECT place FROM {seen} WHERE {part} GROUP BY place HAVING count(*) > 1"
+)
+IRREGULAR_KEYS: Final = """
 INSERT INTO odd SELECT key FROM {seen} WHERE {plain} AND {part} GROUP BY key
 HAVING count(*) <> 2 OR bit_xor(side) <> 1 OR bit_xor(row) <> 0
 """
 """The query for keys that do not have exactly one record on each side with identical fields."""
-ODD_TWICE: Final = (
+REPEATED_KEYS: Final = (
     "INSERT INTO odd SELECT key FROM {seen} SEMI JOIN twice USING (place) WHERE key IS NOT NULL"
 )
 COUNTED: Final = """
@@ -94,7 +96,7 @@ WITH rest AS (
 SELECT g.ref, e.ref FROM rest g JOIN rest e
     ON g.side = 0 AND e.side = 1 AND g.key = e.key AND g.released = e.released AND g.n = e.n
 """
-JUDGED_PAIRS: Final = """
+CLASSIFY_PAIRS: Final = """
 INSERT INTO judged
     SELECT CASE WHEN g.account = 'invalid' OR e.account = 'invalid' THEN 'invalid'
                 WHEN g.row = e.row THEN 'level' ELSE 'differing' END,
@@ -105,7 +107,7 @@ INSERT INTO judged
       AND NOT EXISTS (SELECT 1 FROM twins t WHERE NOT e.released AND t.side = 1 AND t.key = e.key)
 """
 """The query that classifies matched records. Bit n of the mask is set if field n differs."""
-JUDGED_SINGLES: Final = """
+CLASSIFY_SINGLES: Final = """
 INSERT INTO judged
     SELECT CASE WHEN account = 'invalid' THEN 'invalid' WHEN alone THEN 'rejected'
                 WHEN side = 0 THEN 'missing_at_emias' ELSE 'missing_at_gosuslugi' END,
@@ -116,7 +118,7 @@ INSERT INTO judged
     WHERE key IS NULL OR released
        OR NOT EXISTS (SELECT 1 FROM twins t WHERE t.side = p.side AND t.key = p.key)
 """
-TWINS: Final = """
+DUPLICATES: Final = """
 SELECT p.side, list(p.ref ORDER BY p.ref)[:10] FROM present p
 JOIN twins t ON t.side = p.side AND t.key = p.key
 WHERE NOT p.released GROUP BY p.side, p.key ORDER BY 1, 2
@@ -139,7 +141,7 @@ _TEMP_OBJECTS = (
     "TABLE matched",
     "TABLE judged",
 )
-BEGIN: Final = (
+RESET_TEMP_TABLES: Final = (
     *(f"DROP {one.replace(' ', ' IF EXISTS temp.')}" for one in _TEMP_OBJECTS),
     "CREATE TEMP TABLE twice (place UBIGINT)",
     "CREATE TEMP TABLE odd (key UBIGINT)",
@@ -150,7 +152,7 @@ BEGIN: Final = (
 
 SIDES = (Side.GOSUSLUGI, Side.EMIAS)
 BATCH = 500
-WIDE = 4
+WIDE_ROW_FACTOR = 4
 """The factor by which a row's memory use grows when it includes the field digests."""
 
 
@@ -173,7 +175,7 @@ class Comparison:
     This class is not thread-safe, and only one comparison at a time can use a scratch database.
     """
 
-    def __init__(self, db: NotesDb, digester: Digester, *, name: str = "", passing: bool = True) -> None:
+    def __init__(self, db: ScratchDb, digester: Digester, *, name: str = "", passing: bool = True) -> None:
         """Prepare the tables for a comparison.
 
         `name` identifies the rules that produce the digests, and cached digests from other rules are dropped.
@@ -186,7 +188,7 @@ class Comparison:
         db.run("BEGIN")
         self._adding = True
         self.notes = self._create_tables()
-        for query in BEGIN:
+        for query in RESET_TEMP_TABLES:
             db.run(query)
         self._insert_query = self._build_insert_query()
 
@@ -210,7 +212,7 @@ class Comparison:
         return cached_count
 
     def _build_insert_query(self) -> str:
-        parents, width = range(len(self._parents)), 2 * WIDTH
+        parents, width = range(len(self._parents)), 2 * DIGEST_BYTES
         digests = [
             f"digests[{index + 1}:{index + width}]" for index in range(0, width * len(self._names), width)
         ]
@@ -239,7 +241,7 @@ class Comparison:
         These records do not need to be added again.
         """
         self._db.run(HIT.format(seen=self.seen), [list(docs)])
-        self._db.run(AGAIN.format(again=self._unchanged_table))
+        self._db.run(MARK_UNCHANGED.format(again=self._unchanged_table))
         return {doc for (doc,) in self._db.run("SELECT doc FROM hit").fetchall()}
 
     def add(self, side: Side, records: Sequence[RecordDigest]) -> None:
@@ -276,7 +278,7 @@ class Comparison:
         if not self._adding:
             return
         self._adding = False
-        for query in TAKE_OVER if self.notes else ():
+        for query in UPDATE_CACHE if self.notes else ():
             self._db.run(query.format(seen=self.seen, fresh=self._target, again=self._unchanged_table))
         self._db.run("COMMIT")
 
@@ -289,15 +291,15 @@ class Comparison:
         """
         self._now = now
         self.end_adding()
-        parts = -(-self._count(self.seen) // self._db.rows_at_once) or 1
+        parts = -(-self._count(self.seen) // self._db.max_rows_per_batch) or 1
         for part in range(parts):
-            self._run(TWICE, part=f"place % {parts} = {part}")
+            self._run(REPEATED_RECORDS, part=f"place % {parts} = {part}")
         for part in range(parts):
-            self._run(ODD, part=f"key % {parts} = {part}")
+            self._run(IRREGULAR_KEYS, part=f"key % {parts} = {part}")
         repeated = bool(self._count("twice"))
         self._once = "ANTI JOIN twice USING (place)" if repeated else ""
         if repeated:
-            self._run(ODD_TWICE)
+            self._run(REPEATED_KEYS)
         self._run(RECORD)
         if repeated:
             self._run(NEWEST)
@@ -308,10 +310,10 @@ class Comparison:
         mask = " + ".join(
             f"((g.f{index} <> e.f{index})::UHUGEINT << {index})" for index in range(len(self._names))
         )
-        parts = -(-self._count("matched") * WIDE // self._db.rows_at_once) or 1
+        parts = -(-self._count("matched") * WIDE_ROW_FACTOR // self._db.max_rows_per_batch) or 1
         for part in range(parts):
-            self._run(JUDGED_PAIRS, mask=mask or "0", parts=str(parts), part=str(part))
-        self._run(JUDGED_SINGLES)
+            self._run(CLASSIFY_PAIRS, mask=mask or "0", parts=str(parts), part=str(part))
+        self._run(CLASSIFY_SINGLES)
 
     def _run(self, query: str, **extra: str) -> list[tuple[int, ...]]:
         plain = PLAIN.format(now=self._now)
@@ -349,7 +351,7 @@ class Comparison:
             what: n for what, n in counts.items() if what != "level"
         }
 
-    def unsettled(self) -> Iterator[list[Judged]]:
+    def mismatches(self) -> Iterator[list[Judged]]:
         """Yield the objects that are not in sync, in batches."""
         connection = self._db.base
         connection.execute(
@@ -358,7 +360,7 @@ class Comparison:
         )
         while rows := connection.fetchmany(BATCH):
             yield [self._mismatch_from_row(*row) for row in rows]
-        connection.execute(TWINS)
+        connection.execute(DUPLICATES)
         while rows := connection.fetchmany(BATCH):
             yield [
                 Judged("duplicate", {SIDES[side]: refs[0], SIDES[side].other: None}, {}, (), tuple(refs[1:]))

@@ -16,9 +16,9 @@ from rich.text import Text
 from medmost.features.runs.schemas import AuditNow, Migrate, ShowPeriod
 from medmost.features.status.cli import print_synced, print_synced_plain
 from medmost.terminal.execute import ask
-from medmost.terminal.formatting import named, table, words
+from medmost.terminal.formatting import display_name, table, translations
 from medmost.terminal.options import Config, Json, Kind
-from medmost.terminal.output import lang, out, say, tell
+from medmost.terminal.output import lang, localized, out, print_localized
 
 
 def migrate(
@@ -36,7 +36,7 @@ def migrate(
 ) -> None:
     """Прочитать обе стороны целиком, сопоставить и выровнять. Прерванное продолжается само."""
     if report is not None and not dry_run:
-        raise typer.BadParameter(say("--report — для плана, --dry-run", "--report requires --dry-run"))
+        raise typer.BadParameter(localized("--report — для плана, --dry-run", "--report requires --dry-run"))
     if per_minute is not None:  # applies to this process only; a running server uses its own settings
         for system in ("GOSUSLUGI", "EMIAS"):
             os.environ[f"MEDMOST_SYSTEMS__{system}__PER_MINUTE"] = str(per_minute)
@@ -74,34 +74,40 @@ def print_migration(result: dict[str, Any]) -> None:
     """Print the status after a migration, the backup path, the audit result and how to sign it off."""
     print_synced(result)
     if result["backup"]:
-        tell(f"Копия состояния до миграции: {result['backup']}", f"The state before: {result['backup']}")
+        print_localized(
+            f"Копия состояния до миграции: {result['backup']}", f"The state before: {result['backup']}"
+        )
     compared = result.get("compared")
     if compared is None:
         ru = "Полного обмена ещё нет ни у одного типа данных: сверять рано"
-        tell(ru, "No data type is exchanged in full yet: too early for an audit")
+        print_localized(ru, "No data type is exchanged in full yet: too early for an audit")
     elif compared["healthy"]:
-        tell("Сверка: системы сходятся", "Audit: the systems agree")
+        print_localized("Сверка: системы сходятся", "Audit: the systems agree")
     else:
-        tell("Сверка: есть расхождения, см. medmost audit", "Audit: they differ, see medmost audit")
+        print_localized(
+            "Сверка: есть расхождения, см. medmost audit", "Audit: they differ, see medmost audit"
+        )
     run = result["run"]
-    tell(
+    print_localized(
         f"Принять итог: medmost runs sign migration {run}", f"To accept it: medmost runs sign migration {run}"
     )
 
 
 def print_plan(result: dict[str, Any]) -> None:
     """Print a migration plan, with one row for each kind, outcome and target system."""
-    from medmost.features.runs.migration.report import WORDS
+    from medmost.features.runs.migration.report import LABELS
 
-    rows = table(*(say(*WORDS[name]) for name in ("kind", "what", "side", "count")))
+    rows = table(*(localized(*LABELS[name]) for name in ("kind", "what", "side", "count")))
     for group in result["groups"]:
-        side = say(*WORDS[group["side"]]) if group["side"] else ""
-        rows.add_row(named(group["kind"]), say(*WORDS[group["what"]]), side, str(group["count"]))
+        side = localized(*LABELS[group["side"]]) if group["side"] else ""
+        rows.add_row(
+            display_name(group["kind"]), localized(*LABELS[group["what"]]), side, str(group["count"])
+        )
     out.print(rows)
     for source, code in result["errors"].items():
-        out.print(f"{', '.join(map(named, source.split()))}: {code}", style="red")
+        out.print(f"{', '.join(map(display_name, source.split()))}: {code}", style="red")
     write_count = result["planned"]
-    tell(
+    print_localized(
         f"К отправке записей: {write_count}. Никуда ничего не записано",
         f"Records to send: {write_count}. Nothing was written anywhere",
     )
@@ -109,10 +115,10 @@ def print_plan(result: dict[str, Any]) -> None:
 
 def print_period(result: dict[str, Any]) -> None:
     """Print the audit statistics of the current and the previous period side by side."""
-    texts, current, previous = words(), result["present"], result["former"]
-    rows = table("", say("сейчас", "now"), say("прежде", "before"))
+    texts, current, previous = translations(), result["present"], result["former"]
+    rows = table("", localized("сейчас", "now"), localized("прежде", "before"))
     labels = {
-        "audits": say("сверок", "audits"),
+        "audits": localized("сверок", "audits"),
         "objects": texts["pairs"],
         "found": texts["findings"],
         "repaired": texts["sum_repaired"],
@@ -121,14 +127,16 @@ def print_period(result: dict[str, Any]) -> None:
         rows.add_row(label, str(current[name]), str(previous[name]))
     out.print(rows)
     for name, count in current["by_kind"].items():
-        out.print(f"  {named(name)}: {count}")
+        out.print(f"  {display_name(name)}: {count}")
 
 
 def print_audit(result: dict[str, Any]) -> None:
     """Print the counts for each kind and the newly found differences."""
-    labels = words()
-    known_label = say("известные расхождения", "known differences")
-    totals = table(labels["kind"], labels["pairs"], labels["level"], known_label, say("новые", "new ones"))
+    labels = translations()
+    known_label = localized("известные расхождения", "known differences")
+    totals = table(
+        labels["kind"], labels["pairs"], labels["level"], known_label, localized("новые", "new ones")
+    )
     for row in result["totals"]:
         known = row["objects"] - row["level"] - row["findings"]
         totals.add_row(row["title"], str(row["objects"]), str(row["level"]), str(known), str(row["findings"]))
@@ -136,36 +144,36 @@ def print_audit(result: dict[str, Any]) -> None:
     if result["lines"]:
         findings = table(
             labels["kind"],
-            say("что не так", "what is wrong"),
+            localized("что не так", "what is wrong"),
             labels["record"],
             labels["detail_fields"],
-            say("исправление", "repair"),
+            localized("исправление", "repair"),
         )
         for kind, what, key, fields, _, _, repair in result["lines"]:
             findings.add_row(kind, what, key, fields, repair)
         out.print(findings)
     if omitted := len(result["findings"]) - len(result["lines"]):
         ru = f"И ещё {omitted}: medmost audit --report ФАЙЛ.html"
-        tell(ru, f"{omitted} more: medmost audit --report FILE.html")
-    who_mends(result)
+        print_localized(ru, f"{omitted} more: medmost audit --report FILE.html")
+    print_repair_advice(result)
     if result["healthy"]:
-        tell("Системы сходятся", "The systems agree")
+        print_localized("Системы сходятся", "The systems agree")
 
 
 def print_plan_plain(result: dict[str, Any]) -> None:
     """Print a migration plan with untranslated kind names."""
-    from medmost.features.runs.migration.report import WORDS
+    from medmost.features.runs.migration.report import LABELS
 
     table = Table(box=None)
     for name in ("kind", "what", "side", "count"):
-        table.add_column(say(*WORDS[name]), justify="right" if name == "count" else "left")
+        table.add_column(localized(*LABELS[name]), justify="right" if name == "count" else "left")
     for group in result["groups"]:
-        side = say(*WORDS[group["side"]]) if group["side"] else ""
-        table.add_row(group["kind"], say(*WORDS[group["what"]]), side, str(group["count"]))
+        side = localized(*LABELS[group["side"]]) if group["side"] else ""
+        table.add_row(group["kind"], localized(*LABELS[group["what"]]), side, str(group["count"]))
     out.print(table)
     for source, code in result["errors"].items():
         out.print(f"{source}: {code}", style="red")
-    tell(
+    print_localized(
         f"План: {result['planned']} записей к отправке; никуда ничего не записано",
         f"Planned: {result['planned']} writes; nothing was written anywhere",
     )
@@ -174,36 +182,40 @@ def print_plan_plain(result: dict[str, Any]) -> None:
 def print_migration_plain(result: dict[str, Any]) -> None:
     print_synced_plain(result)
     if result["backup"]:
-        tell(f"Копия состояния до миграции: {result['backup']}", f"The state before: {result['backup']}")
+        print_localized(
+            f"Копия состояния до миграции: {result['backup']}", f"The state before: {result['backup']}"
+        )
     compared = result.get("compared")
     if compared is None:
-        tell(
+        print_localized(
             "Нет типов данных на этапе full: сверять ещё рано",
             "No data type is in stage full: too early to compare",
         )
     elif compared["healthy"]:
-        tell("Сверка: системы сходятся", "Compared: the systems agree")
+        print_localized("Сверка: системы сходятся", "Compared: the systems agree")
     else:
-        tell("Сверка: есть расхождения, см. medmost audit", "Compared: they differ, see medmost audit")
-    tell(
+        print_localized(
+            "Сверка: есть расхождения, см. medmost audit", "Compared: they differ, see medmost audit"
+        )
+    print_localized(
         f"Подписать итог: medmost runs sign migration {result['run']}",
         f"To sign it off: medmost runs sign migration {result['run']}",
     )
 
 
-def who_mends(result: dict[str, Any]) -> None:
+def print_repair_advice(result: dict[str, Any]) -> None:
     """Explain how the findings get fixed: by manual entry, by medmost at a later stage, or by a repair."""
     findings, unsent = result["findings"], {row["kind"]: row for row in result.get("unsent", ())}
     manual = sum(
         finding.get("plan", "").startswith(("person enter_", "person correct")) for finding in findings
     )
     if manual:
-        tell(
+        print_localized(
             f"Двойной ввод: {manual} из них вносят люди, medmost их не отправляет: medmost entries list",
             f"Double entry: {manual} of them are for people to enter, not medmost: medmost entries list",
         )
     for row in unsent.values():
-        tell(
+        print_localized(
             f"{row['title']}: на этапе {row['stage']} medmost ничего не пишет; исправит, когда тип данных "
             "дойдёт до roll-out: medmost stage show",
             f"{row['title']}: medmost writes nothing at the stage {row['stage']}; it mends them once the "
@@ -211,7 +223,7 @@ def who_mends(result: dict[str, Any]) -> None:
         )
     repairable = len(findings) - manual - sum(finding.get("kind") in unsent for finding in findings)
     if repairable and not result.get("repaired"):
-        tell("Исправить: medmost audit --repair", "To mend them: medmost audit --repair")
+        print_localized("Исправить: medmost audit --repair", "To mend them: medmost audit --repair")
 
 
 def print_audit_plain(result: dict[str, Any]) -> None:
@@ -226,13 +238,13 @@ def print_audit_plain(result: dict[str, Any]) -> None:
         details = f" {finding['key']} {fields} {finding['refs']} {finding['plan']}"
         out.print(Text.assemble((f"{finding['kind']} {finding['what']}", "red"), details))
     if released := (result.get("repaired") or {}).get("released"):
-        tell(f"Отпущено из карантина: {released}", f"Let go from quarantine: {released}")
-    who_mends(result)
+        print_localized(f"Отпущено из карантина: {released}", f"Let go from quarantine: {released}")
+    print_repair_advice(result)
     if result["healthy"]:
-        tell("Системы сходятся", "The systems agree")
+        print_localized("Системы сходятся", "The systems agree")
 
 
 def print_period_plain(result: dict[str, Any]) -> None:
     """Print the audit statistics of the current and the previous period, one value per line."""
     for name, value in result["present"].items():
-        out.print(f"{name}: {value} ({say('прежде', 'before')} {result['former'][name]})")
+        out.print(f"{name}: {value} ({localized('прежде', 'before')} {result['former'][name]})")

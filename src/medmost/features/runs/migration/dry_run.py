@@ -19,10 +19,10 @@ from medmost.domain.kinds import Kind
 from medmost.domain.merge import MergeResult, merge
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import PairState, Presence
-from medmost.features.runs.migration.scratch_copy import copy_for_trial
+from medmost.features.runs.migration.scratch_copy import copy_for_dry_run
 from medmost.features.runs.schemas import Example, Fate, Group
-from medmost.files.tempdir import PrivateFolder
-from medmost.queue.embedded import Doorbell
+from medmost.files.tempdir import PrivateDirectory
+from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.database import Database
 from medmost.store.records import pairs
@@ -33,9 +33,9 @@ from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 
 WRITES: tuple[Fate, ...] = ("create", "update", "delete")
-EXAMPLES = 10
+MAX_EXAMPLES = 10
 PAGE = 500
-HELD = {
+OUTCOME_BY_STATE = {
     "ambiguous": "refuse",
     "quarantined": "refuse",
     "refused": "refuse",
@@ -85,9 +85,9 @@ async def plan_migration(
     progress: Progress,
 ) -> Plan:
     """Read both systems in full and return the plan. Raise `Fatal` if the database cannot be copied."""
-    with PrivateFolder() as folder:
+    with PrivateDirectory() as folder:
         path = Path(folder) / "state.db"
-        await copy_for_trial(database, path)
+        await copy_for_dry_run(database, path)
         scratch = await SqliteDatabase(path).open()
         try:
             return await _build_plan(
@@ -107,7 +107,7 @@ async def _build_plan(
     plan, first_new_id = Plan(read=dict.fromkeys(BOTH, 0)), await scratch.read(pairs.next_id)
     for kind in kinds:
         for side in BOTH:
-            poller = Poller(context, scratch, systems[side], Doorbell())
+            poller = Poller(context, scratch, systems[side], Wakeup())
 
             def on_progress(done: int, total: int | None, step: str = f"{kind} {side}") -> None:
                 progress(step, done, total)
@@ -144,8 +144,8 @@ class _OutcomeClassifier:
 
     def classify(self, row: PairRow) -> None:
         merged = merge(row.pair, self._kind)
-        if row.state in HELD and not (row.state == PairState.CONFLICT and merged.writes):
-            what: Fate = HELD[row.state]  # type: ignore[assignment]  # every value is a valid Fate
+        if row.state in OUTCOME_BY_STATE and not (row.state == PairState.CONFLICT and merged.writes):
+            what: Fate = OUTCOME_BY_STATE[row.state]  # type: ignore[assignment]  # every value is a valid Fate
             self._add_to_group(row, merged, what, None, merged.conflicts)
         elif merged.writes:
             for side, planned in merged.writes.items():
@@ -172,20 +172,20 @@ class _OutcomeClassifier:
         group.decided += any(decision.field in fields for decision in merged.decided)
         for name in fields:
             group.fields[name] = group.fields.get(name, 0) + 1
-        if len(group.examples) < EXAMPLES:
+        if len(group.examples) < MAX_EXAMPLES:
             group.examples.append(self._example(row, sorted(fields)))
 
     def _example(self, row: PairRow, fields: Sequence[str]) -> Example:
         gosuslugi, emias = row.pair.gosuslugi, row.pair.emias
         current = emias.now or gosuslugi.now or {}
         values = [
-            (name, value_shape((gosuslugi.now or {}).get(name)), value_shape((emias.now or {}).get(name)))
+            (name, mask_value((gosuslugi.now or {}).get(name)), mask_value((emias.now or {}).get(name)))
             for name in fields
         ]
         return Example(self._kind.masked_key(current), gosuslugi.ref, emias.ref, values)
 
 
-def value_shape(value: Any) -> str:
+def mask_value(value: Any) -> str:
     """Mask a value, leaving enough to recognize the type of difference but not the value itself."""
     if value is None:
         return "–"

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from medmost.domain.kinds import Kind
-from medmost.features.runs.audit.report import check_target, file_of, written
+from medmost.features.runs.audit.report import check_target, render_report, write_report_file
 from medmost.features.runs.audit.report_text import Lang
 from medmost.features.runs.migration.dry_run import Plan
 from medmost.features.runs.schemas import Group
@@ -51,7 +51,7 @@ _LABELS: Final[dict[str, tuple[str, str]]] = {
     "alone": ("Верны в одной системе", "Level at one system"),
     "unread": ("Ещё не прочитаны", "Not read yet"),
 }
-WORDS: Final = TitledTexts(_LABELS)
+LABELS: Final = TitledTexts(_LABELS)
 
 
 def write_plan(plan: Plan, path: Path, kinds: Mapping[str, Kind], lang: Lang = "ru") -> None:
@@ -60,19 +60,19 @@ def write_plan(plan: Plan, path: Path, kinds: Mapping[str, Kind], lang: Lang = "
     Raises:
         Fatal: MM-AUDIT-REPORT if the suffix is unsupported or the file cannot be written.
     """
-    written(path, plan_file(plan, check_target(path).suffix.lower(), kinds, lang))
+    write_report_file(path, plan_file(plan, check_target(path).suffix.lower(), kinds, lang))
 
 
 def plan_file(plan: Plan, suffix: str, kinds: Mapping[str, Kind], lang: Lang = "ru") -> bytes:
     """Return the contents of a plan file. `suffix` must be one of `audit.report.SUFFIXES`."""
-    return file_of(
+    return render_report(
         plan,
         suffix,
         "plan.html",
         _sheets(plan, kinds, lang),
         lang,
         package="medmost.features.runs.migration",
-        words=WORDS,
+        words=LABELS,
         plan=plan,
         writes=plan.writes(),
     )
@@ -80,7 +80,7 @@ def plan_file(plan: Plan, suffix: str, kinds: Mapping[str, Kind], lang: Lang = "
 
 def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Sheet]:
     def label(name: str) -> str:
-        return WORDS[name][lang == "en"]
+        return LABELS[name][lang == "en"]
 
     def headers(*names: str) -> list[str]:
         return [label(name) for name in names]

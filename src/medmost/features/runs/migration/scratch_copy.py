@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from sqlalchemy import Table
 
 CHUNK = 5_000
-LEFT_OUT = frozenset(
+EXCLUDED_TABLES = frozenset(
     (
         "journal",
         "journal_pair",
@@ -32,7 +32,7 @@ LEFT_OUT = frozenset(
 """The tables that a dry run does not need."""
 
 
-async def copy_for_trial(database: Database, target: Path) -> None:
+async def copy_for_dry_run(database: Database, target: Path) -> None:
     """Copy the database to an SQLite file at `target`. Raise `Fatal` if the copy cannot be written."""
     if not database.shared:
         await database.backup(target)
@@ -49,7 +49,7 @@ def _copy_tables(tx: Transaction, target: Path) -> None:
     with closing(sqlite3.connect(target, isolation_level=None)) as connection:
         connection.execute("BEGIN")
         for table in metadata.sorted_tables:
-            if table.name not in LEFT_OUT:
+            if table.name not in EXCLUDED_TABLES:
                 _copy_table(tx, connection, table)
         connection.execute("COMMIT")
 

@@ -20,35 +20,35 @@ import msgspec
 from medmost.app import App
 from medmost.domain.record import BOTH, Side
 from medmost.domain.stages import Stage
-from medmost.features.common.service import known_kinds, note
+from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.runs import store as runs
 from medmost.features.runs.audit.report import check_target
 from medmost.features.runs.audit.service import compare_all
 from medmost.features.runs.migration.dry_run import plan_migration
 from medmost.features.runs.migration.report import write_plan
-from medmost.features.runs.progress import Following, alarming, following, leading
+from medmost.features.runs.progress import RunTracker, hold_run_lease, send_notifications, track_run
 from medmost.features.runs.schemas import ComparedKinds, Migrate, Migrated, PlannedMigration
 from medmost.features.status.schemas import Status
 from medmost.features.status.service import deliver_all
-from medmost.files.access import make_folder
+from medmost.files.access import make_directory
 from medmost.operations.progress import Progress
 from medmost.store.controls import stages as kind_stages
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.poll import PollResult
 
 BACKUPS = "backups"
-LOOK_SECONDS = 0.5
+DELIVERY_INTERVAL_SECONDS = 0.5
 """The interval between checks for due deliveries while the systems are being read."""
-LEAST_MEMORY, PAIRS_A_MEGABYTE = 32, 10_000
+MIN_MEMORY_MB, PAIRS_PER_MB = 32, 10_000
 """The final audit's memory limit is a base amount in megabytes, plus more for each pair."""
 
 
 async def migrate(app: App, request: Migrate, progress: Progress) -> Migrated | PlannedMigration:
     """Synchronize both systems, or only plan the changes if `request.dry_run` is set."""
-    kinds = known_kinds(app, request.kind)
+    kinds = resolve_kinds(app, request.kind)
     if request.dry_run:
         return await _run_plan(app, kinds, request, progress)
-    async with leading(app, "migration", request):
+    async with hold_run_lease(app, "migration", request):
         return await _run_migration(app, kinds, request, progress)
 
 
@@ -56,7 +56,10 @@ async def _run_migration(app: App, kinds: list[str], request: Migrate, progress:
     """Resume the latest migration if it covers the same kinds and was interrupted, or start a new one."""
     interrupted = await app.database.read(partial(_find_interrupted, kind=request.kind))
     resumed_id = interrupted.id if interrupted else None
-    async with alarming(app), following(app, "migration", request, progress, resumes=resumed_id) as run:
+    async with (
+        send_notifications(app),
+        track_run(app, "migration", request, progress, resumes=resumed_id) as run,
+    ):
         run.summary = {"backup": interrupted.summary.get("backup") if interrupted else None}
         if run.summary["backup"] is None:  # an earlier attempt may have been interrupted during the backup
             run.summary["backup"] = await _back_up(app)
@@ -85,7 +88,7 @@ async def _run_migration(app: App, kinds: list[str], request: Migrate, progress:
 # ---------------------------------------------------------------- preparation
 async def _run_plan(app: App, kinds: list[str], request: Migrate, progress: Progress) -> PlannedMigration:
     target = check_target(Path(request.report)) if request.report else None
-    async with leading(app, "plan", request), following(app, "plan", request, progress) as run:
+    async with hold_run_lease(app, "plan", request), track_run(app, "plan", request, progress) as run:
         plan = await plan_migration(app.context, app.database, app.systems, kinds, run)
         writes = plan.writes()
         minutes = {
@@ -122,13 +125,13 @@ async def _back_up(app: App) -> str | None:
         return None
     directory = app.config.folder / BACKUPS
     timestamp = datetime.fromtimestamp(app.context.clock.now(), UTC).strftime("%Y%m%d-%H%M%S")
-    await asyncio.to_thread(make_folder, directory, 0o700)
+    await asyncio.to_thread(make_directory, directory, 0o700)
     target = directory / f"before-migration-{timestamp}.db"
     await app.database.backup(target)
     return str(target)
 
 
-def _record_start(tx: Transaction, app: App, actor: str, run: Following, resumes: bool) -> None:
+def _record_start(tx: Transaction, app: App, actor: str, run: RunTracker, resumes: bool) -> None:
     """Record who started the migration and the legal basis for transferring policies without a link."""
     entry = {
         "act": "migration.resume" if resumes else "migration.begin",
@@ -137,12 +140,12 @@ def _record_start(tx: Transaction, app: App, actor: str, run: Following, resumes
     }
     entry |= {"actor": actor, "basis": app.config.legal.policy_basis}
     entry |= {"backup": Path(backup_path).name} if (backup_path := run.summary["backup"]) else {}
-    note(tx, app, entry)
-    runs.note(tx, run.id, run.summary)
+    append_journal_entry(tx, app, entry)
+    runs.save_summary(tx, run.id, run.summary)
 
 
 # ---------------------------------------------------------------- reading
-async def _read_all(app: App, kinds: list[str], run: Following) -> dict[tuple[Side, str], PollResult]:
+async def _read_all(app: App, kinds: list[str], run: RunTracker) -> dict[tuple[Side, str], PollResult]:
     """Read all kinds from both systems, starting each kind as soon as its parent kinds have been read.
 
     Independent kinds are read concurrently, because the order API has a low rate limit. Each page advances
@@ -168,7 +171,7 @@ async def _read_all(app: App, kinds: list[str], run: Following) -> dict[tuple[Si
     return results
 
 
-async def _read_kind(app: App, kind: str, run: Following) -> dict[tuple[Side, str], PollResult]:
+async def _read_kind(app: App, kind: str, run: RunTracker) -> dict[tuple[Side, str], PollResult]:
     """Read one kind from both systems concurrently."""
     totals: dict[Side, int | None] = {}
 
@@ -200,7 +203,7 @@ async def _delivering(app: App) -> AsyncIterator[None]:
         while not is_read.is_set():
             await app.engine.run_until_idle(0.0)
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(is_read.wait(), LOOK_SECONDS)
+                await asyncio.wait_for(is_read.wait(), DELIVERY_INTERVAL_SECONDS)
 
     delivery_task = asyncio.create_task(deliver())
     try:
@@ -211,7 +214,7 @@ async def _delivering(app: App) -> AsyncIterator[None]:
 
 
 # ---------------------------------------------------------------- verification
-async def _final_audit(app: App, kinds: list[str], status: Status, run: Following) -> ComparedKinds | None:
+async def _final_audit(app: App, kinds: list[str], status: Status, run: RunTracker) -> ComparedKinds | None:
     """Audit the kinds in the `full` stage, or return None if there are none.
 
     Kinds in other stages are not expected to be in sync yet.
@@ -222,7 +225,7 @@ async def _final_audit(app: App, kinds: list[str], status: Status, run: Followin
         return None
     pair_count = sum(kind.pairs for kind in status.kinds.values())
     await app.database.forget_pages()
-    report = await compare_all(app, full, run, LEAST_MEMORY + pair_count // PAIRS_A_MEGABYTE)
+    report = await compare_all(app, full, run, MIN_MEMORY_MB + pair_count // PAIRS_PER_MB)
     return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100])
 
 

@@ -11,8 +11,8 @@ from msgspec.inspect import DictType, Metadata, StructType, Type, UnionType, Var
 
 from medmost.domain.errors import Fatal
 from medmost.domain.values import paths
-from medmost.files.validation import guess
-from medmost.files.yaml_source import Located
+from medmost.files.validation import suggest_spelling
+from medmost.files.yaml_source import YamlSource
 from medmost.systems.adapter.definition.language import WHOLE, Request, SystemFile
 from medmost.systems.adapter.templates import names_in, names_in_body
 
@@ -34,7 +34,7 @@ _RESERVED_HEADERS = {
 _types_of = cache(type_info)  # slower than all other checks combined
 
 
-def errors_in(system: SystemFile, located: Located) -> list[Fatal]:
+def errors_in(system: SystemFile, located: YamlSource) -> list[Fatal]:
     """Return the errors that schema validation does not detect, sorted by line."""
     return [*sorted(_Validator(system, located).all(), key=lambda failure: failure.line)]
 
@@ -44,7 +44,7 @@ class _LineError(Fatal):
 
 
 class _Validator:
-    def __init__(self, system: SystemFile, located: Located) -> None:
+    def __init__(self, system: SystemFile, located: YamlSource) -> None:
         self._system = system
         self._located = located
 
@@ -223,7 +223,7 @@ class _Validator:
     def _names(self, where: str, text: str, allowed: tuple[str, ...]) -> Iterator[_LineError]:
         for name in names_in(text):
             if name not in allowed:
-                ru, en = guess(name, allowed)
+                ru, en = suggest_spelling(name, allowed)
                 yield self._error(
                     where,
                     f"здесь нет имени {{{name}}}{ru}",

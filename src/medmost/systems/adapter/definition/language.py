@@ -18,7 +18,7 @@ from msgspec import Meta
 
 from medmost.domain.errors import Meaning
 from medmost.systems.adapter.paths import Value, place_reader
-from medmost.systems.error_mapping import Complaint
+from medmost.systems.error_mapping import RemoteError
 
 _STATUS_WITH_TEXT = re.compile(r"([1-5]\d\d) (.+)", re.DOTALL)
 
@@ -283,7 +283,7 @@ class Errors(Words, frozen=True):
     means: dict[Meaning, tuple[Entry, ...]] = {}
     field: Place | None = None
 
-    def complaint(self, status: int, body: Any) -> Complaint:
+    def complaint(self, status: int, body: Any) -> RemoteError:
         """Return the code, reason and field of a rejection. `body` is None if it was not JSON.
 
         If no reason is found, the body is read as messages by field: `{"phone": ["Too long."]}`.
@@ -301,7 +301,7 @@ class Errors(Words, frozen=True):
         field = place_reader(self.field)(body) if self.field is not None else None
         field = field if isinstance(field, str) and field else next((name for name, _ in messages), "")
         field = field[:100] or None
-        return Complaint(code, reason, field, self.meaning(status, code, reason))
+        return RemoteError(code, reason, field, self.meaning(status, code, reason))
 
     def meaning(self, status: int, code: str, reason: str) -> Meaning | None:
         """Classify a rejection. A code takes precedence over a message, and a message over a status."""

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from medmost.domain.errors import Fatal
-from medmost.files.validation import together, understood
-from medmost.files.yaml_source import SYSTEM_FILE, Located
+from medmost.files.validation import combine_errors, validate_file
+from medmost.files.yaml_source import SYSTEM_FILE, YamlSource
 from medmost.systems.adapter.custom_class import find_class
 from medmost.systems.adapter.definition.check import errors_in
 from medmost.systems.adapter.definition.language import ClassFile, SystemFile
@@ -19,18 +19,18 @@ SHIPPED = Path(__file__).parents[2]
 
 def load_system(path: Path) -> SystemFile:
     """Parse and validate a definition. Raises a single Fatal MM-SYSTEM-… that lists all errors."""
-    located = Located(path, SYSTEM_FILE)
+    located = YamlSource(path, SYSTEM_FILE)
     if "extends" in located.plain:
         _extend(located)
     if "python" in located.plain:
         return _of_class(located)
-    system = understood(located, SystemFile)
+    system = validate_file(located, SystemFile)
     if errors := errors_in(system, located):
-        raise together(errors)
+        raise combine_errors(errors)
     return system
 
 
-def _extend(located: Located) -> None:
+def _extend(located: YamlSource) -> None:
     """Merge a file into the shipped file that it extends. Errors still refer to the lines of this file."""
     name = located.plain["extends"]
     if name not in shipped_names():
@@ -38,7 +38,7 @@ def _extend(located: Located) -> None:
         ru = f"extends: нет встроенной системы «{name}», допустимо: {allowed}"
         en = f'extends: there is no built-in system "{name}", allowed: {allowed}'
         raise located.wrong(located.codes.rule, located.line("$.extends"), "", ru, en)
-    base = Located(SHIPPED / f"{name}.yaml", SYSTEM_FILE)
+    base = YamlSource(SHIPPED / f"{name}.yaml", SYSTEM_FILE)
     if "extends" in base.plain:
         _extend(base)
     # A login and a set of collections are replaced, because a mixture of two makes no sense.
@@ -54,8 +54,8 @@ def _merged(base: Any, override: Any) -> Any:
     return {key: value for key, value in merged.items() if value is not None}
 
 
-def _of_class(located: Located) -> SystemFile:
-    described = understood(located, ClassFile).described()
+def _of_class(located: YamlSource) -> SystemFile:
+    described = validate_file(located, ClassFile).described()
     try:
         find_class(described.python)
     except Fatal as error:

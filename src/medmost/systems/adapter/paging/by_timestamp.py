@@ -38,7 +38,7 @@ class PagesByBorder:
         position, number, deletes = self._position(cursor)
         if position.started is None and position.border is not None:
             first = await fetch(position.border, 0, size)
-            if clock_step := lists.their_time.set_back(kind, first.time):
+            if clock_step := lists.their_time.backward_jump(kind, first.time):
                 position = Position(border=position.border - clock_step)
                 deletes = position.border
             else:

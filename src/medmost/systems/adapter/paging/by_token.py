@@ -19,7 +19,7 @@ from medmost.domain.record import Observation
 from medmost.systems.adapter.paging.lists import ListPage, Lists, page_of
 from medmost.systems.adapter.paths import place_reader
 from medmost.systems.contract import Cursor, Page
-from medmost.systems.error_mapping import page_error, refuses_request
+from medmost.systems.error_mapping import invalid_response_error, is_rejection
 
 FAILURES = 5
 """The number of consecutive failures on one page after which its token is considered invalid."""
@@ -67,7 +67,7 @@ class PagesByToken:
                 page, since = await self._next(kind, since, token, fresh=started is None)
             except MedmostError as error:
                 token_rejected = token is not None and (
-                    refuses_request(error) or self._always_fails(kind, token, error)
+                    is_rejection(error) or self._always_fails(kind, token, error)
                 )
                 if restarted or not token_rejected:
                     raise
@@ -113,7 +113,11 @@ class PagesByToken:
     ) -> tuple[ListPage, datetime | None]:
         """Return the next page and the cycle's lower bound, moved earlier if the server clock went back."""
         page = await self._page(kind, since, token)
-        if fresh and since is not None and (clock_step := self._lists.their_time.set_back(kind, page.time)):
+        if (
+            fresh
+            and since is not None
+            and (clock_step := self._lists.their_time.backward_jump(kind, page.time))
+        ):
             since = since - clock_step
             page = await self._page(kind, since, None)
         return page, since
@@ -147,7 +151,9 @@ class PagesByToken:
     def _no_new_token(self) -> Transient:
         """Return the error for a repeated page token, which would cause an infinite loop."""
         side = self._lists.side
-        return page_error(side, "the page token is not a new one", "неверный указатель следующей страницы")
+        return invalid_response_error(
+            side, "the page token is not a new one", "неверный указатель следующей страницы"
+        )
 
     def _start(self, cursor: Cursor | None) -> tuple[datetime | None, str | None, datetime | None]:
         """Return the cycle's lower bound, token and start time.

@@ -21,9 +21,9 @@ from medmost.systems.adapter.record_headers import KNOWN, HeadReader, decoded
 from medmost.systems.adapter.references import References
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.clock import Clock
-from medmost.systems.clock_skew import Timekeeper
+from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Cursor, KnownRecords, Page
-from medmost.systems.error_mapping import page_error
+from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.settings import SystemSettings
 
 TimedRow = tuple[datetime, str, int, Observation | None]
@@ -61,7 +61,7 @@ class Lists:
         self.words = system.list
         self.form = form.time
         self.clock = clock
-        self.their_time = Timekeeper(clock)
+        self.their_time = RemoteClock(clock)
         size = system.list.pages.size
         self.page_size = size if isinstance(size, int) else settings.page_size
         self.overlap = timedelta(seconds=settings.overlap)
@@ -156,7 +156,9 @@ class Lists:
                 return form.gone(kind, ref, row)
             observation = None if ref is None else await self._read(kind, ref, until)
             if observation is None:
-                raise page_error(self.side, "a listed record is not there", "записи из списка нет")
+                raise invalid_response_error(
+                    self.side, "a listed record is not there", "записи из списка нет"
+                )
             return msgspec.structs.replace(observation, stamp=form.stamp(row) or observation.stamp)
 
         return list(await asyncio.gather(*map(read, rows)))
@@ -193,7 +195,9 @@ class Lists:
         return timed
 
     def _missing_time_error(self) -> Exception:
-        return page_error(self.side, "a page or an item has no time", "у страницы или записи нет времени")
+        return invalid_response_error(
+            self.side, "a page or an item has no time", "у страницы или записи нет времени"
+        )
 
     def _server_time(self, body: Doc, date: str | None) -> datetime:
         """Return the server time. An empty response is allowed to omit it."""

@@ -23,7 +23,7 @@ import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
-from medmost.systems.error_mapping import page_error, refuses_request
+from medmost.systems.error_mapping import invalid_response_error, is_rejection
 
 MOST_RESTARTS = 100
 """The maximum number of restarts in one scan. More restarts mean that the list never stabilizes."""
@@ -80,14 +80,16 @@ async def walk(
             listing = await fetch(position.border, position.page, page_size)
             in_place = not position.page or await _in_place(fetch, position, listing.size)
         except MedmostError as error:
-            if not position.page or page_rejected or not refuses_request(error):
+            if not position.page or page_rejected or not is_rejection(error):
                 raise
             page_rejected, position = True, msgspec.structs.replace(position, page=0, row=None)
             continue
         if not in_place:
             restarts += 1
             if restarts > MOST_RESTARTS:
-                raise page_error(side, "the list does not hold still", "список не удаётся прочитать целиком")
+                raise invalid_response_error(
+                    side, "the list does not hold still", "список не удаётся прочитать целиком"
+                )
             position = msgspec.structs.replace(position, page=0, row=None)
             continue
         _check(listing, position, side)
@@ -124,9 +126,13 @@ def _after(listing: Listing, position: Position, started: datetime, *, chase: bo
 def _check(listing: Listing, position: Position, side: Side) -> None:
     stamps = [row[0] for row in listing.rows]
     if stamps != sorted(stamps) or (stamps and position.border is not None and stamps[0] < position.border):
-        raise page_error(side, "the list is not in order", "записи списка идут не по порядку")
+        raise invalid_response_error(side, "the list is not in order", "записи списка идут не по порядку")
     if not stamps and not listing.ends:
-        raise page_error(side, "an empty page says that more follows", "пустая страница обещает продолжение")
+        raise invalid_response_error(
+            side, "an empty page says that more follows", "пустая страница обещает продолжение"
+        )
     rows_read = position.page * listing.size + len(stamps)
     if listing.total is not None and len(stamps) < listing.size and listing.total > rows_read:
-        raise page_error(side, "the page is shorter than its total says", "страница короче заявленного")
+        raise invalid_response_error(
+            side, "the page is shorter than its total says", "страница короче заявленного"
+        )

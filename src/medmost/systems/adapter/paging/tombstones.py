@@ -13,7 +13,7 @@ from medmost.systems.adapter.paths import holds, place_reader
 from medmost.systems.adapter.record import LAST_VERSION, RecordForm
 from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.adapter.times import BEGINNING
-from medmost.systems.error_mapping import page_error
+from medmost.systems.error_mapping import invalid_response_error
 
 _TAG = re.compile(r'(?:W/)?"(.*)"')
 
@@ -80,7 +80,7 @@ class Tombstones:
             if path is None:
                 return list(newest.values())
             if path in paths:
-                raise page_error(
+                raise invalid_response_error(
                     requests.side, "the next page was read already", "следующая страница уже прочитана"
                 )
             paths.add(path)
@@ -97,5 +97,7 @@ class Tombstones:
             tag = _TAG.fullmatch(value) if isinstance(value, str) else None
             version = self._form.version(tag[1] if tag is not None else value)
         if version is None:
-            raise page_error(self._requests.side, "a delete has no version", "у удаления нет версии")
+            raise invalid_response_error(
+                self._requests.side, "a delete has no version", "у удаления нет версии"
+            )
         return Observation(side=self._requests.side, kind=kind, ref=ref, version=version, doc=None)

@@ -36,6 +36,7 @@ CONDITIONAL_ACTIONS = {
     "/conflicts/{id_:int}/undo",
     "/bulk/{id_:int}/undo",
     "/pairs/{pair:int}/leave",
+    "/links/{id_:int}/confirm",
     "/mappings/{kind:str}/amend",
     "/mappings/{kind:str}/reject",
 }
@@ -165,7 +166,8 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
         "links to forbidden pages"
     )
     assert allowed - linked.keys() - UNLINKED_ROUTES == set(), "pages without a link to them"
-    assert offered == {route for route, right in matrix.acts.items() if right in rights} - CONDITIONAL_ACTIONS
+    hidden = CONDITIONAL_ACTIONS | ({"/signing"} if role is Role.DOCTOR else set())  # nothing to sign
+    assert offered == {route for route, right in matrix.acts.items() if right in rights} - hidden
     forbidden = [matrix.address(route) for route, right in matrix.acts.items() if right not in rights]
     for path, status, has_error_code in await page.evaluate(POST_ACTIONS_SCRIPT, forbidden):
         assert (status, has_error_code) == (403, True), path

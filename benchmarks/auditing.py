@@ -25,7 +25,7 @@ from medmost.domain.record import Side
 from medmost.features.runs.audit.digest import Digester
 from medmost.features.runs.audit.known_state import KnownPair, refine_finding_type
 from medmost.features.runs.audit.scratch_db import ScratchDb
-from medmost.features.runs.audit.sql_compare import Comparison, Judged
+from medmost.features.runs.audit.sql_compare import ComparedObject, Comparison
 
 FIELDS = 15
 CHUNK = 500_000
@@ -159,7 +159,7 @@ def fill(
             )
 
 
-def classify(finding: Judged, differences: dict[int, tuple[str, str]]) -> tuple[str, int, str]:
+def classify(finding: ComparedObject, differences: dict[int, tuple[str, str]]) -> tuple[str, int, str]:
     """Return the audit's finding for an object, after checking the stored pair as the audit does."""
     refs = [ref for ref in finding.refs.values() if ref]
     number = int(refs[0].split("-")[1])

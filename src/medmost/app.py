@@ -69,7 +69,7 @@ class App:
     engine: Engine
     receivers: dict[Side, Receiver]
     notifier: Notifier
-    bell: Wakeup
+    wakeup: Wakeup
     metrics: Metrics
     pulse: Throughput
     mapping_hash: str

@@ -282,7 +282,7 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
         engine=engine,
         receivers=receivers,
         notifier=create_notifier(config, database, context),
-        bell=wakeup,
+        wakeup=wakeup,
         metrics=metrics,
         pulse=throughput,
         mapping_hash=mappings_digest,

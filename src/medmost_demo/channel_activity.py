@@ -10,8 +10,8 @@ import aiohttp
 import orjson
 
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost_stand.gosuslugi.fer.client import Dialogue, text_of
-from medmost_stand.refusal import Refusal
+from medmost_stand.gosuslugi.fer.client import HubSession, text_of
+from medmost_stand.rejection import RequestRejected
 
 Body = dict[str, Any]
 _RECEIVED, _COMPLETED = 2, 3  # statuses of a request
@@ -25,7 +25,7 @@ async def export(emias: aiohttp.ClientSession, collection: str) -> list[Body]:
 
 async def book_visit(endpoint: str, policy: Body) -> bool:
     """Book the last free slot of any doctor for an EMIAS policy, as the hub does. Return True if booked."""
-    hub = Dialogue(endpoint)
+    hub = HubSession(endpoint)
     names = {"OMS_Number": "policyNumber", "Last_Name": "lastName", "Birth_Date": "birthDate"}
     try:
         await hub.ask(
@@ -38,7 +38,7 @@ async def book_visit(endpoint: str, policy: Body) -> bool:
                     *_, slot = (await hub.ask("GetScheduleInfo", query)).iter("{*}Slot_Id")
                     await hub.ask("CreateAppointment", {"Slot_Id": slot.text})
                     return True
-    except Refusal:
+    except RequestRejected:
         return False
     return False
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from aiohttp import BasicAuth, web
 
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,8 @@ def basic(request: web.Request, find: Callable[[str], Account | None], role: str
     """Authenticate a request by its `Authorization: Basic` header and return the login.
 
     Raises:
-        Refusal: With status 401 if the credentials are invalid, or 403 if the account has another role.
+        RequestRejected: With status 401 if the credentials are invalid, or 403 if the account has another
+        role.
     """
     try:
         credentials = BasicAuth.decode(request.headers.get("Authorization", ""), "utf-8")
@@ -48,10 +49,10 @@ def basic(request: web.Request, find: Callable[[str], Account | None], role: str
     if account is None or not hmac.compare_digest(account.password.encode(), credentials.password.encode()):
         raise _authentication_error("неверный логин или пароль")
     if account.role != role:
-        raise Refusal(Reason.NOT_ALLOWED, "Этой учётной записи регистрация систем не разрешена")
+        raise RequestRejected(Reason.NOT_ALLOWED, "Этой учётной записи регистрация систем не разрешена")
     return account.login
 
 
-def _authentication_error(reason: str) -> Refusal:
+def _authentication_error(reason: str) -> RequestRejected:
     headers = {"WWW-Authenticate": 'Basic realm="registration", charset="UTF-8"'}
-    return Refusal(Reason.CREDENTIALS_WRONG, f"Вход не выполнен: {reason}", headers=headers)
+    return RequestRejected(Reason.CREDENTIALS_WRONG, f"Вход не выполнен: {reason}", headers=headers)

@@ -16,7 +16,7 @@ from medmost_stand.desk import PersonDesk
 from medmost_stand.end import EndState
 from medmost_stand.faults import parse_rules
 from medmost_stand.gosuslugi.esia.persons import age
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.world import build_world
 from medmost_stand.worlds import populate
 
@@ -190,5 +190,5 @@ class Admin:
         return json_response(orjson.dumps({"calls": rows}))
 
 
-def _bad_request(text: str, field: str) -> Refusal:
-    return Refusal(Reason.BAD_REQUEST, text, field, status=400)
+def _bad_request(text: str, field: str) -> RequestRejected:
+    return RequestRejected(Reason.BAD_REQUEST, text, field, status=400)

@@ -1,7 +1,7 @@
 """Route definitions and the request pipeline.
 
 A request passes through fault injection, rate limiting and authentication before it reaches its handler. A
-`Refusal` is converted to the system's error response.
+`RequestRejected` is converted to the system's error response.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from aiohttp import web
 from medmost_stand.call import MAX_BODY_BYTES, Call
 from medmost_stand.faults import Draw, Faults
 from medmost_stand.limits import CallLimit
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 Security = Literal["open", "token", "session", "account", "loopback"]
 _CATCH_ALL_PATH = "/{unknown:(?s:.*)}"
@@ -51,7 +51,7 @@ class Route:
     body: dict[str, Any] | None = None
     answers: dict[int, str] = field(default_factory=dict)
     body_type: str = "application/json"
-    answer_type: str = "application/json"  # text/html for a page, including its error responses
+    response_type: str = "application/json"  # text/html for a page, including its error responses
     schemas: dict[int, dict[str, Any]] = field(default_factory=dict)  # JSON schemas of responses, by status
     gate: Callable[[web.Request], str] | None = None  # replaces the system's authentication and rate limit
 
@@ -60,7 +60,7 @@ class Route:
 class RequestGuards:
     """The authentication, fault injection, rate limiting and error handling around a system's handlers."""
 
-    refused: Callable[[Refusal], web.Response]
+    refused: Callable[[RequestRejected], web.Response]
     gate: Callable[[web.Request], str]
     session: Callable[[web.Request], str] | None
     account: Callable[[web.Request], str] | None
@@ -100,9 +100,13 @@ def mount(routes: Sequence[Route], guards: RequestGuards) -> web.Application:
             _, methods = await resource.resolve(request)
             allowed |= methods
         if not allowed:
-            return guards.refused(Refusal(Reason.NO_SUCH_ADDRESS, "Такого адреса нет, см. /openapi.json"))
+            return guards.refused(
+                RequestRejected(Reason.NO_SUCH_ADDRESS, "Такого адреса нет, см. /openapi.json")
+            )
         names = ", ".join(sorted(allowed))
-        return guards.refused(Refusal(Reason.WRONG_METHOD, f"Здесь можно: {names}", headers={"Allow": names}))
+        return guards.refused(
+            RequestRejected(Reason.WRONG_METHOD, f"Здесь можно: {names}", headers={"Allow": names})
+        )
 
     app.router.add_route("*", _CATCH_ALL_PATH, handle_unmatched)
     return app
@@ -131,8 +135,8 @@ def _wrap_handler(
             client = _authenticate(route, guards, request)
             call = Call(request, client, route.collection)
             return await route.handler(call if draw is None else draw.taken(call))
-        except Refusal as refusal:
-            return guards.refused(refusal)
+        except RequestRejected as rejection:
+            return guards.refused(rejection)
 
     return serve
 
@@ -142,7 +146,7 @@ def _authenticate(route: Route, guards: RequestGuards, request: web.Request) -> 
         return ""
     if route.security == "loopback":
         if request.remote not in ("127.0.0.1", "::1"):
-            raise Refusal(Reason.NOT_ALLOWED, "Служебные адреса стенда доступны только с этой машины")
+            raise RequestRejected(Reason.NOT_ALLOWED, "Служебные адреса стенда доступны только с этой машины")
         return ""
     if route.security == "session" and guards.session is not None:
         return guards.session(request)

@@ -10,7 +10,7 @@ from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from medmost_stand.dialect import Body
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 MAX_BODY_BYTES = 32 * 1024 * 1024
 
@@ -32,21 +32,21 @@ class Call:
         return self.request.match_info["id"]
 
     async def json(self) -> Body:
-        """Parse the body as a JSON object, or raise `Refusal` (BAD_REQUEST or TOO_LARGE)."""
+        """Parse the body as a JSON object, or raise `RequestRejected` (BAD_REQUEST or TOO_LARGE)."""
         try:
             raw = await self.request.read()
             body = orjson.loads(raw)
         except web.HTTPRequestEntityTooLarge:
-            raise Refusal(Reason.TOO_LARGE, f"Тело запроса больше {MAX_BODY_BYTES} байт") from None
+            raise RequestRejected(Reason.TOO_LARGE, f"Тело запроса больше {MAX_BODY_BYTES} байт") from None
         except orjson.JSONDecodeError:
-            raise Refusal(Reason.BAD_REQUEST, "Тело запроса не разбирается как JSON") from None
+            raise RequestRejected(Reason.BAD_REQUEST, "Тело запроса не разбирается как JSON") from None
         if not isinstance(body, dict):
-            raise Refusal(Reason.BAD_REQUEST, "Тело запроса должно быть объектом JSON")
+            raise RequestRejected(Reason.BAD_REQUEST, "Тело запроса должно быть объектом JSON")
         return body if self.take is None else self.take(self, body)
 
     async def form(self) -> Mapping[str, object]:
-        """Parse the body as a form, or raise `Refusal` (BAD_REQUEST)."""
+        """Parse the body as a form, or raise `RequestRejected` (BAD_REQUEST)."""
         try:
             return await self.request.post()
         except (ValueError, LookupError, HttpProcessingError, web.HTTPException):
-            raise Refusal(Reason.BAD_REQUEST, "Тело запроса не разбирается как форма") from None
+            raise RequestRejected(Reason.BAD_REQUEST, "Тело запроса не разбирается как форма") from None

@@ -14,7 +14,7 @@ from medmost_stand.effects import Actor
 from medmost_stand.gosuslugi.order_rules import Orders
 from medmost_stand.played import Played
 from medmost_stand.record import Record
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.rules import PERSON
 from medmost_stand.system import System
 
@@ -65,8 +65,8 @@ class PersonDesk:
         dialect = self._system.dialect
         try:
             record = self.do(method, collection, record_id, body or {}, None)
-        except Refusal as refusal:
-            return dialect.refusal_status(refusal), dialect.refusal_body(refusal)
+        except RequestRejected as rejection:
+            return dialect.refusal_status(rejection), dialect.refusal_body(rejection)
         await self._system.storage.committed()
         created = method in ("POST", "MOVE")
         return (201 if created else 200), orjson.loads(dialect.exported(record))
@@ -74,14 +74,14 @@ class PersonDesk:
     def do(
         self, method: str, collection: str, record_id: str | None, body: Body, expected: int | None
     ) -> Record:
-        """Perform one action, or raise `Refusal`. The caller must await `storage.committed()`."""
+        """Perform one action, or raise `RequestRejected`. The caller must await `storage.committed()`."""
         system = self._system
         if method == "POST":
             if collection == "requests" and self._orders is not None:
                 return self._orders.submit(body, self._actor)
             return system.create(collection, body, self._actor)
         if record_id is None:
-            raise Refusal(Reason.BAD_REQUEST, "Не указана запись", "id")
+            raise RequestRejected(Reason.BAD_REQUEST, "Не указана запись", "id")
         if method == "PUT":
             if collection == "requests" and self._orders is not None:
                 return self._orders.act_on(record_id, body, expected, self._actor)
@@ -90,7 +90,7 @@ class PersonDesk:
             return system.delete(collection, record_id, expected, self._actor)
         if method == "MOVE" and collection == "visits" and system.dialect.visit.keeps_grid:
             return system.move(record_id, body, expected, self._actor)
-        raise Refusal(
+        raise RequestRejected(
             Reason.WRONG_METHOD, "Можно POST, PUT, DELETE; переносит записи на приём только ЕМИАС", "method"
         )
 

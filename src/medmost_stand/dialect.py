@@ -8,7 +8,7 @@ from typing import Any
 
 from medmost_stand.formats import Format
 from medmost_stand.record import Record
-from medmost_stand.refusal import Refusal
+from medmost_stand.rejection import RequestRejected
 
 Body = dict[str, Any]
 
@@ -123,11 +123,11 @@ class Dialect:
         """Serialize a record with all of its stored data, for `/stand/export`."""
         raise NotImplementedError
 
-    def refusal_status(self, refusal: Refusal) -> int:
+    def refusal_status(self, rejection: RequestRejected) -> int:
         """Return the HTTP status for a rejected request."""
         raise NotImplementedError
 
-    def refusal_body(self, refusal: Refusal) -> Body:
+    def refusal_body(self, rejection: RequestRejected) -> Body:
         """Return the error response body for a rejected request."""
         raise NotImplementedError
 

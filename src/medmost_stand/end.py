@@ -21,7 +21,7 @@ from medmost_stand.limits import CallLimit
 from medmost_stand.living import Living
 from medmost_stand.openapi import openapi
 from medmost_stand.played import Played
-from medmost_stand.refusal import Refusal
+from medmost_stand.rejection import RequestRejected
 from medmost_stand.storage import Storage
 from medmost_stand.subscriptions import Subscriptions
 from medmost_stand.system import System
@@ -100,7 +100,7 @@ def build_core(
 class Ways:
     """The error format, authentication callbacks and rate limit of a system."""
 
-    refused: Callable[[Refusal], web.Response]
+    refused: Callable[[RequestRejected], web.Response]
     gate: Callable[[web.Request], str]
     session: Callable[[web.Request], str] | None = None
     account: Callable[[web.Request], str] | None = None

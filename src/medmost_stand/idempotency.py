@@ -8,14 +8,14 @@ from dataclasses import dataclass
 import orjson
 
 from medmost_stand.clock import Clock
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.storage import Storage
 
 RETENTION_SECONDS = 24 * 3600
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class StoredResponse:
     """The response to an accepted write, stored so that it can be replayed exactly."""
 
     status: int
@@ -38,27 +38,29 @@ class Idempotency:
     def __init__(self, storage: Storage, clock: Clock) -> None:
         self._storage = storage
         self._clock = clock
-        self._responses: dict[tuple[str, str], tuple[str, float, Answer]] = {}
+        self._responses: dict[tuple[str, str], tuple[str, float, StoredResponse]] = {}
         for client, key, request_digest, stored_at, status, headers, body in storage.read(
             "SELECT * FROM answer"
         ):
-            response = Answer(int(status), orjson.loads(headers), bytes(body))
+            response = StoredResponse(int(status), orjson.loads(headers), bytes(body))
             self._responses[client, key] = (request_digest, stored_at, response)
 
-    def recall(self, client: str, key: str, request_digest: str) -> Answer | None:
+    def recall(self, client: str, key: str, request_digest: str) -> StoredResponse | None:
         """Return the stored response, or None if the key is new or has expired.
 
         Raises:
-            Refusal: KEY_REUSED if the key was used for a different request.
+            RequestRejected: KEY_REUSED if the key was used for a different request.
         """
         entry = self._responses.get((client, key))
         if entry is None or entry[1] + RETENTION_SECONDS < self._clock.seconds():
             return None
         if entry[0] != request_digest:
-            raise Refusal(Reason.KEY_REUSED, "Этот ключ идемпотентности уже использован для другого запроса")
+            raise RequestRejected(
+                Reason.KEY_REUSED, "Этот ключ идемпотентности уже использован для другого запроса"
+            )
         return entry[2]
 
-    def remember(self, client: str, key: str, request_digest: str, response: Answer) -> None:
+    def remember(self, client: str, key: str, request_digest: str, response: StoredResponse) -> None:
         """Store a response in the same transaction as the write that produced it."""
         stored_at = self._clock.seconds()
         self._responses[client, key] = (request_digest, stored_at, response)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 
 from medmost_stand.clock import Clock
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 
 class CallLimit:
@@ -21,7 +21,8 @@ class CallLimit:
         """Count one request.
 
         Raises:
-            Refusal: TOO_MANY_CALLS if the limit has been reached. The `Retry-After` header is in seconds.
+            RequestRejected: TOO_MANY_CALLS if the limit has been reached. The `Retry-After` header is in
+            seconds.
         """
         now = self._clock.seconds()
         minute = int(now // 60)
@@ -32,5 +33,5 @@ class CallLimit:
             text = (
                 f"Превышен предел {self.calls_a_minute} запросов в минуту, повторите через {retry_seconds} с"
             )
-            raise Refusal(Reason.TOO_MANY_CALLS, text, headers={"Retry-After": str(retry_seconds)})
+            raise RequestRejected(Reason.TOO_MANY_CALLS, text, headers={"Retry-After": str(retry_seconds)})
         self._count += 1

@@ -132,8 +132,8 @@ def _responses(route: Route) -> dict[str, Any]:
 def _response(status: int, text: str, route: Route) -> dict[str, Any]:
     if status == 204 or 300 <= status < 400:
         return {"description": text}
-    if route.answer_type != "application/json":
-        return {"description": text, "content": {route.answer_type: {}}}
+    if route.response_type != "application/json":
+        return {"description": text, "content": {route.response_type: {}}}
     schema = route.schemas.get(status)
     if schema is None and status >= 400:
         schema = {"$ref": "#/components/schemas/Error"}

@@ -9,7 +9,7 @@ from typing import Any
 
 from medmost_stand.dialect import Body, Dialect, Form, at, key_of
 from medmost_stand.record import Record
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 _FIRST_ID = ""
 
@@ -166,7 +166,7 @@ def found_by_key(shelf: Shelf, body: Body) -> list[Record]:
     """Return the live records that have the same natural key as `body`.
 
     Raises:
-        Refusal: INVALID_FIELD, naming the key field that is missing or invalid.
+        RequestRejected: INVALID_FIELD, naming the key field that is missing or invalid.
     """
     form = shelf.form
     key = key_of(form, body, form.key)
@@ -177,5 +177,7 @@ def found_by_key(shelf: Shelf, body: Body) -> list[Record]:
             if at(body, invalid_path) is None
             else f"нужно {form.field(invalid_path).format.expected}"
         )
-        raise Refusal(Reason.INVALID_FIELD, f"Поиск по ключу, поле «{invalid_path}»: {problem}", invalid_path)
+        raise RequestRejected(
+            Reason.INVALID_FIELD, f"Поиск по ключу, поле «{invalid_path}»: {problem}", invalid_path
+        )
     return [shelf.records[record_id] for record_id in sorted(shelf.keyed(key))]

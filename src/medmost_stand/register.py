@@ -13,7 +13,7 @@ import re
 from dataclasses import asdict, dataclass
 
 from medmost_stand.dialect import Body
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 _WEIGHTS = (2, 4, 10, 3, 5, 9, 4, 6, 8)
 _NAME = re.compile(r"[^\x00-\x1f]{1,255}")
@@ -71,24 +71,24 @@ def organization_of(body: Body, owner: str) -> Organization:
     """Parse an organization from the `name`, `ogrn` and `inn` fields of `body`.
 
     Raises:
-        Refusal: INVALID_FIELD, naming the invalid field.
+        RequestRejected: INVALID_FIELD, naming the invalid field.
     """
     name, ogrn, inn = (str(body.get(field) or "").strip() for field in ("name", "ogrn", "inn"))
     named(name, "name", "наименование организации до 255 знаков")
     if not is_valid_ogrn(ogrn):
-        raise Refusal(
+        raise RequestRejected(
             Reason.INVALID_FIELD, "Поле «ogrn»: нужны 13 цифр ОГРН с верной контрольной цифрой", "ogrn"
         )
     if not is_valid_inn(inn):
         text = "Поле «inn»: нужны 10 цифр ИНН юридического лица с верной контрольной цифрой"
-        raise Refusal(Reason.INVALID_FIELD, text, "inn")
+        raise RequestRejected(Reason.INVALID_FIELD, text, "inn")
     return Organization(name, ogrn, inn, owner)
 
 
 def named(text: str, field: str, expected: str) -> str:
-    """Validate and return a name that a user entered, or raise `Refusal` (INVALID_FIELD)."""
+    """Validate and return a name that a user entered, or raise `RequestRejected` (INVALID_FIELD)."""
     if not _NAME.fullmatch(text):
-        raise Refusal(Reason.INVALID_FIELD, f"Поле «{field}»: нужно {expected}", field)
+        raise RequestRejected(Reason.INVALID_FIELD, f"Поле «{field}»: нужно {expected}", field)
     return text
 
 

@@ -12,7 +12,7 @@ from typing import Any
 from medmost_stand.clock import moment
 from medmost_stand.dialect import Body, Dialect, Form, Status, at, key_of
 from medmost_stand.records import Shelf
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 PERSON = "person"
 
@@ -27,7 +27,7 @@ class Rules:
     def check(
         self, collection: str, body: Body, before: Body | None, own_id: str | None, client: str
     ) -> None:
-        """Raise `Refusal` if `body` is not valid as the next version of a record.
+        """Raise `RequestRejected` if `body` is not valid as the next version of a record.
 
         `before` is the current body, or None if the record is being created.
         """
@@ -52,7 +52,7 @@ class Rules:
             if field.refers is None or value is None:
                 continue
             if not self._shelves[field.refers].named(field.format.normalize(value)):
-                raise Refusal(
+                raise RequestRejected(
                     Reason.UNKNOWN_REFERENCE,
                     f"Поле «{field.path}» ссылается на запись, которой в системе нет",
                     field.path,
@@ -61,7 +61,9 @@ class Rules:
     def _check_unique(self, form: Form, body: Body, own_id: str | None) -> None:
         if form.unique and self._shelves[form.collection].by_key(body) - {own_id}:
             names = ", ".join(f"«{path}»" for path in form.key)
-            raise Refusal(Reason.DUPLICATE, f"Запись с таким же значением {names} уже есть", form.key[0])
+            raise RequestRejected(
+                Reason.DUPLICATE, f"Запись с таким же значением {names} уже есть", form.key[0]
+            )
 
     def _check_visit_time(self, body: Body, before: Body | None, own_id: str | None, client: str) -> None:
         vocabulary = self._dialect.visit
@@ -73,7 +75,9 @@ class Rules:
             return
         visits = self._shelves["visits"]
         if any(self._occupies_slot(other) for other in visits.at_time(body) - {own_id}):
-            raise Refusal(Reason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start)
+            raise RequestRejected(
+                Reason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start
+            )
         # The portal's slots lag behind those of EMIAS, so the portal checks only its users' bookings against
         # them.
         if vocabulary.keeps_grid or client == PERSON:
@@ -88,14 +92,16 @@ class Rules:
         slots = self._shelves["slots"]
         for slot_id in slots.keyed(slot_key):
             if at(slots.records[slot_id].fields(), vocabulary.slot_status) != vocabulary.free:
-                raise Refusal(Reason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start)
+                raise RequestRejected(
+                    Reason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start
+                )
             return
         schedules = self._shelves["schedules"]
         for schedule_id in schedules.keyed((slot_key[0],)):
             day = moment(slot_key[1] * 1_000_000).date()
             first, last = _period(schedules.form, schedules.records[schedule_id].fields(), self._dialect)
             if not (first <= day <= last):
-                raise Refusal(
+                raise RequestRejected(
                     Reason.UNKNOWN_REFERENCE,
                     "В этот день врач не принимает: расписание не действует",
                     vocabulary.start,
@@ -107,7 +113,7 @@ def _check_transition(status: Status, title: str, body: Body, before: Body | Non
     new = at(body, status.path)
     if old is None or old == new or old not in status.onward or new in status.onward[old]:
         return
-    raise Refusal(
+    raise RequestRejected(
         Reason.STATUS_BACKWARD, f"{title} не возвращается: было «{old}», стало бы «{new}»", status.path
     )
 
@@ -126,13 +132,13 @@ def _check_fields(form: Form, body: Body) -> None:
         value = at(body, field.path)
         if value is None:
             if field.required:
-                raise Refusal(
+                raise RequestRejected(
                     Reason.INVALID_FIELD, f"Не заполнено обязательное поле «{field.path}»", field.path
                 )
             continue
         try:
             field.format.normalize(value)
         except (ValueError, OverflowError):
-            raise Refusal(
+            raise RequestRejected(
                 Reason.INVALID_FIELD, f"Поле «{field.path}»: нужно {field.format.expected}", field.path
             ) from None

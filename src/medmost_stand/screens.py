@@ -16,7 +16,7 @@ from jinja2 import ChoiceLoader, Environment, FileSystemLoader, StrictUndefined,
 
 from medmost_stand.api import Handler, Route
 from medmost_stand.call import Call
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.sessions import Sessions
 
 _SHARED = Path(__file__).with_name("templates")
@@ -67,7 +67,7 @@ class Screens:
         """Return the fields of a submitted form after validating its CSRF token.
 
         Raises:
-            Refusal: NOT_ALLOWED if the form comes from another session or site.
+            RequestRejected: NOT_ALLOWED if the form comes from another session or site.
         """
         fields = await read_form(call)
         self.sessions.check_form(call.request, fields.pop("mark", ""))
@@ -76,7 +76,7 @@ class Screens:
     def page_route(self, path: str, read: Handler, summary: str) -> Route:
         """Return a route for a page that requires a session."""
         return Route(
-            "GET", path, self.reading(read), summary, "session", answers=PAGE | MISSING, answer_type=HTML
+            "GET", path, self.reading(read), summary, "session", answers=PAGE | MISSING, response_type=HTML
         )
 
     def form_route(self, path: str, handler: Handler, summary: str) -> Route:
@@ -121,11 +121,11 @@ class Screens:
         async def handle(call: Call) -> web.StreamResponse:
             try:
                 return await action(call, await self.form(call))
-            except Refusal as refusal:
-                problem = refusal
+            except RequestRejected as rejection:
+                problem = rejection
             try:
                 url = back(call)
-            except Refusal:  # the originating page no longer exists either
+            except RequestRejected:  # the originating page no longer exists either
                 return self.shown(call, "refused.html", problem.status or 400, problem=problem.text)
             self.sessions.flash(call.request, problem.text, is_error=True)
             return moved(url)
@@ -138,8 +138,8 @@ class Screens:
         async def handle(call: Call) -> web.StreamResponse:
             try:
                 return await read(call)
-            except Refusal as refusal:
-                return self.shown(call, "refused.html", refusal.status or 400, problem=refusal.text)
+            except RequestRejected as rejection:
+                return self.shown(call, "refused.html", rejection.status or 400, problem=rejection.text)
 
         return handle
 
@@ -150,10 +150,10 @@ class Screens:
 
 
 async def read_form(call: Call) -> Form:
-    """Return the text fields of a submitted form, or raise `Refusal` if it came from another origin."""
+    """Return the text fields of a submitted form, or reject it if it came from another origin."""
     origin = call.request.headers.get("Origin")
     if origin not in (None, "null") and urlsplit(origin).netloc != call.request.host:
-        raise Refusal(Reason.NOT_ALLOWED, "Форма отправлена с чужой страницы")
+        raise RequestRejected(Reason.NOT_ALLOWED, "Форма отправлена с чужой страницы")
     fields = await call.request.post()
     return {name: value.strip() for name, value in fields.items() if isinstance(value, str)}
 
@@ -180,7 +180,7 @@ def style_route() -> Route:
         "Оформление страниц",
         "open",
         answers={200: "Таблица стилей"},
-        answer_type="text/css",
+        response_type="text/css",
     )
 
 

@@ -12,7 +12,7 @@ from urllib.parse import quote, urlsplit
 from aiohttp import web
 
 from medmost_stand.clock import Clock
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 SESSION_SECONDS = 8 * 3600
 """The lifetime of a session, which is one working day."""
@@ -74,10 +74,10 @@ class Sessions:
         return self._sign("form", request.cookies.get(self.cookie, ""))
 
     def check_form(self, request: web.Request, token: str) -> None:
-        """Raise `Refusal` (NOT_ALLOWED) if `token` is not the CSRF token of the session."""
+        """Raise `RequestRejected` (NOT_ALLOWED) if `token` is not the CSRF token of the session."""
         if not hmac.compare_digest(token.encode(), self.csrf_token(request).encode()):
             text = "Форма устарела или открыта не здесь: вернитесь на страницу и попробуйте ещё раз"
-            raise Refusal(Reason.NOT_ALLOWED, text)
+            raise RequestRejected(Reason.NOT_ALLOWED, text)
 
     def flash(self, request: web.Request, text: str, *, is_error: bool = False) -> None:
         """Store a flash message for the next page of the session."""

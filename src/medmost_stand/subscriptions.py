@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import orjson
 
 from medmost_stand.dialect import Body
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.storage import Storage
 
 
@@ -95,11 +95,11 @@ class Subscriptions:
         """Delete a subscription and its undelivered messages, and return the subscription.
 
         Raises:
-            Refusal: NOT_FOUND if it does not exist or belongs to another client.
+            RequestRejected: NOT_FOUND if it does not exist or belongs to another client.
         """
         subscription = self._by_id.get(subscription_id)
         if subscription is None or subscription.client != client:
-            raise Refusal(Reason.NOT_FOUND, "Такой подписки нет")
+            raise RequestRejected(Reason.NOT_FOUND, "Такой подписки нет")
         del self._by_id[subscription_id]
         self._storage.write("DELETE FROM subscription WHERE id = ?", (subscription_id,))
         self._storage.write("DELETE FROM outbox WHERE subscription = ?", (subscription_id,))
@@ -110,13 +110,13 @@ def _parse_request(body: Body, known: tuple[str, ...]) -> tuple[str, str, tuple[
     url, secret = body.get("url"), body.get("secret")
     collections = body.get("collections", list(known))
     if not isinstance(url, str) or urlsplit(url).scheme not in ("http", "https") or not urlsplit(url).netloc:
-        raise Refusal(Reason.INVALID_FIELD, "Поле «url»: нужен адрес http:// или https://", "url")
+        raise RequestRejected(Reason.INVALID_FIELD, "Поле «url»: нужен адрес http:// или https://", "url")
     try:
         secret_bytes(secret if isinstance(secret, str) else "")
     except ValueError:
         text = "Поле «secret»: нужна строка whsec_ и base64 от 16–64 байт"
-        raise Refusal(Reason.INVALID_FIELD, text, "secret") from None
+        raise RequestRejected(Reason.INVALID_FIELD, text, "secret") from None
     if not isinstance(collections, list) or not collections or not set(map(str, collections)) <= set(known):
         text = f"Поле «collections»: список из {', '.join(known)}"
-        raise Refusal(Reason.INVALID_FIELD, text, "collections")
+        raise RequestRejected(Reason.INVALID_FIELD, text, "collections")
     return url, str(secret), tuple(collections)

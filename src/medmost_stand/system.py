@@ -12,7 +12,7 @@ from medmost_stand.effects import Actor, Effects
 from medmost_stand.idempotency import Idempotency
 from medmost_stand.record import Record
 from medmost_stand.records import Shelf
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.rules import Rules
 from medmost_stand.storage import Storage
 
@@ -23,8 +23,8 @@ _SAVE = "INSERT OR REPLACE INTO record VALUES (?, ?, ?, ?, ?, ?, ?)"
 class System:
     """The records of one system. Every write goes through this class, whatever its source.
 
-    The methods are synchronous. They validate first, so nothing has changed if they raise `Refusal`. The
-    caller must await `storage.committed()` before sending a response.
+    The methods are synchronous. They validate first, so nothing has changed if they raise `RequestRejected`.
+    The caller must await `storage.committed()` before sending a response.
     """
 
     def __init__(self, dialect: Dialect, storage: Storage, clock: Clock) -> None:
@@ -65,10 +65,10 @@ class System:
         self._load_records(seeded)
 
     def get(self, collection: str, record_id: str) -> Record:
-        """Return a record or its tombstone, or raise `Refusal` (NOT_FOUND)."""
+        """Return a record or its tombstone, or raise `RequestRejected` (NOT_FOUND)."""
         record = self.shelves[collection].records.get(record_id)
         if record is None:
-            raise Refusal(Reason.NOT_FOUND, "Такой записи нет")
+            raise RequestRejected(Reason.NOT_FOUND, "Такой записи нет")
         return record
 
     def create(self, collection: str, body: Body, actor: Actor, record_id: str | None = None) -> Record:
@@ -89,7 +89,7 @@ class System:
         """
         old = self._get_at_version(collection, record_id, expected)
         if old.deleted:
-            raise Refusal(Reason.GONE, "Запись удалена")
+            raise RequestRejected(Reason.GONE, "Запись удалена")
         before = old.fields()
         preserved = {name: before[name] for name in ("movedFrom", "movedTo") if name in before}
         body = self._client_fields(body) | preserved
@@ -115,10 +115,10 @@ class System:
         vocabulary = self.dialect.visit
         old = self._get_at_version("visits", visit_id, expected)
         if old.deleted:
-            raise Refusal(Reason.GONE, "Запись удалена")
+            raise RequestRejected(Reason.GONE, "Запись удалена")
         before = old.fields()
         if at(before, vocabulary.status) != vocabulary.booked:
-            raise Refusal(
+            raise RequestRejected(
                 Reason.STATUS_BACKWARD, "Перенести можно только предстоящую запись", vocabulary.status
             )
         moved = (
@@ -161,7 +161,7 @@ class System:
     def _get_at_version(self, collection: str, record_id: str, expected: int | None) -> Record:
         record = self.get(collection, record_id)
         if expected is not None and record.version != expected:
-            raise Refusal(
+            raise RequestRejected(
                 Reason.VERSION_MISMATCH,
                 f"Запись изменилась: сейчас версия {record.version}, в запросе {expected}",
                 headers={"ETag": f'"{record.version}"'},
@@ -174,7 +174,7 @@ class System:
             return None
         if not isinstance(origin, str) or len(origin) > 200:
             field = self.dialect.origin_field
-            raise Refusal(Reason.INVALID_FIELD, f"Поле «{field}»: нужна строка до 200 знаков", field)
+            raise RequestRejected(Reason.INVALID_FIELD, f"Поле «{field}»: нужна строка до 200 знаков", field)
         return origin
 
     def _client_fields(self, body: Body) -> Body:

@@ -12,7 +12,7 @@ from typing import Any, Protocol
 import orjson
 
 from medmost_stand.clock import Clock
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 _MAX_CACHED_TOKENS = 5000  # maximum number of tokens whose parsed claims are cached
 
@@ -115,17 +115,19 @@ class Tokens:
         return signed + "." + encoded(self.seal.sign(algorithm, signed.encode()))
 
     def client(self, token: str) -> str:
-        """Return a token's client ID, or raise `Refusal` (TOKEN_INVALID or TOKEN_EXPIRED)."""
+        """Return a token's client ID, or reject it with TOKEN_INVALID or TOKEN_EXPIRED."""
         return self.claims(token).client
 
     def claims(self, token: str) -> Claims:
-        """Validate a token and return its claims, or raise `Refusal` (TOKEN_INVALID or TOKEN_EXPIRED)."""
+        """Validate a token and return its claims, or reject it with TOKEN_INVALID or TOKEN_EXPIRED."""
         claims = self._claims_cache.get(token)
         if claims is None:
             claims = self._parse(token)
             self._cache_claims(token, claims)
         if claims.expires <= self._clock.seconds() or claims.issued <= self._revoked_until:
-            raise Refusal(Reason.TOKEN_EXPIRED, "Срок действия маркера доступа истёк, запросите новый")
+            raise RequestRejected(
+                Reason.TOKEN_EXPIRED, "Срок действия маркера доступа истёк, запросите новый"
+            )
         return claims
 
     def revoke_all(self) -> None:
@@ -147,7 +149,7 @@ class Tokens:
                 return _claims(body)
         except (ValueError, KeyError, TypeError):
             pass  # a malformed token is rejected like one with an invalid signature
-        raise Refusal(Reason.TOKEN_INVALID, "Маркер доступа выдан не этой системой или повреждён")
+        raise RequestRejected(Reason.TOKEN_INVALID, "Маркер доступа выдан не этой системой или повреждён")
 
 
 def _claims(body: dict[str, Any]) -> Claims:
@@ -167,8 +169,10 @@ def _claims(body: dict[str, Any]) -> Claims:
 
 
 def bearer(header: str | None) -> str:
-    """Return the bearer token in an `Authorization` header, or raise `Refusal` (TOKEN_MISSING)."""
+    """Return the bearer token in an `Authorization` header, or raise `RequestRejected` (TOKEN_MISSING)."""
     scheme, _, token = (header or "").partition(" ")
     if scheme.lower() != "bearer" or not token.strip():
-        raise Refusal(Reason.TOKEN_MISSING, "Нет маркера доступа: нужен заголовок Authorization: Bearer")
+        raise RequestRejected(
+            Reason.TOKEN_MISSING, "Нет маркера доступа: нужен заголовок Authorization: Bearer"
+        )
     return token.strip()

@@ -173,7 +173,7 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
         assert (status, has_error_code) == (403, True), path
 
 
-AUDITED_ROLES = (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.AUDITOR)
+AUDITED_ROLES = (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.AUDITOR, Role.DOCTOR)
 """Roles that together can open every page. Each checks the pages that no earlier role can open."""
 
 

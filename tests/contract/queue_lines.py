@@ -117,20 +117,22 @@ class Line:
     @asynccontextmanager
     async def works(self, *, relays: bool = True) -> AsyncIterator[None]:
         """Run a relay and a deliverer, and stop them gracefully as SIGTERM does."""
-        stop, bell = asyncio.Event(), Wakeup()
+        stop, wakeup = asyncio.Event(), Wakeup()
         context, database, system = self.here.context, self.here.database, self.here.systems[SIDE]
-        feed = None if self.queue is None else BrokerFeed(context, self.queue, SIDE, bell)
+        feed = None if self.queue is None else BrokerFeed(context, self.queue, SIDE, wakeup)
         running = [
-            asyncio.create_task(Deliverer(context, database, system, bell, in_flight=20, feed=feed).run(stop))
+            asyncio.create_task(
+                Deliverer(context, database, system, wakeup, in_flight=20, feed=feed).run(stop)
+            )
         ]
         if self.queue is not None and relays:
-            self.relays.append(Relay(context, database, self.queue, bell))
+            self.relays.append(Relay(context, database, self.queue, wakeup))
             running.append(asyncio.create_task(self.relays[-1].run(stop)))
         try:
             yield
         finally:
             stop.set()
-            bell.ring(TOPIC, "deliver.emias", "relay.emias")
+            wakeup.ring(TOPIC, "deliver.emias", "relay.emias")
             await asyncio.gather(*running)
 
     def passes(self, seconds: float) -> None:

@@ -651,15 +651,15 @@ async def test_lists_are_filtered_and_sorted(state: Database) -> None:
         assert fields(tx, order="field") == [2, 3, 1]
         (second,) = conflicts.page(tx, CIPHER, conflicts.ConflictFilter(state="open"), None, 10)[1:2]
         assert fields(tx, second.id, order="field") == [3, 1]
-        assert fields(tx, narrowing=RecordFilter(clinic="1.2.2")) == [2, 3]
-        assert fields(tx, narrowing=RecordFilter(older=1.5)) == [1]
-        assert fields(tx, narrowing=RecordFilter(assigned_to="anna", now=20.0)) == [2]
-        assert fields(tx, narrowing=RecordFilter(assigned_to="", now=20.0)) == [1, 3]
-        assert fields(tx, narrowing=RecordFilter(assigned_to="anna", now=100.0)) == []
+        assert fields(tx, record_filter=RecordFilter(clinic="1.2.2")) == [2, 3]
+        assert fields(tx, record_filter=RecordFilter(older=1.5)) == [1]
+        assert fields(tx, record_filter=RecordFilter(assigned_to="anna", now=20.0)) == [2]
+        assert fields(tx, record_filter=RecordFilter(assigned_to="", now=20.0)) == [1, 3]
+        assert fields(tx, record_filter=RecordFilter(assigned_to="anna", now=100.0)) == []
         assert clinics.organizations(tx, 10) == ["1.2.1", "1.2.2"]
         assert clinics.listed_pairs(tx, ["policy"], ["invalid"]) == [1, 2, 3]
         assert assignments.mark(tx, 20.0) == (1, 10.0)
-        assert deliveries.list_dead(tx, kinds=["policy"], narrowing=RecordFilter(clinic="1.2.2")) == []
+        assert deliveries.list_dead(tx, kinds=["policy"], record_filter=RecordFilter(clinic="1.2.2")) == []
 
     await state.write(fill)
     await state.read(look)

@@ -163,7 +163,7 @@ class Process:
             Random(town.seed * 1000 + owner),
             deadline=town.plan.deadline, lease=town.plan.deadline * LEASE_IN_DEADLINES,
         )  # fmt: skip
-        self.bell = Wakeup()
+        self.wakeup = Wakeup()
         self.engine: Engine | None = None
         self.receivers: dict[str, Receiver] = {}
         self.main = self.begin(self._main())
@@ -200,12 +200,12 @@ class Process:
             await self.database.read(self._recall)
             systems = await self._systems()
             self.engine = Engine(
-                self.context, self.database, systems, self.bell, PollInterval(*town.pace),
+                self.context, self.database, systems, self.wakeup, PollInterval(*town.pace),
                 in_flight=town.in_flight,
                 subscribe=self._subscribe,
             )  # fmt: skip
             self.receivers = {
-                side.value: Receiver(self.context, self.database, systems[side], self.bell, SECRET)
+                side.value: Receiver(self.context, self.database, systems[side], self.wakeup, SECRET)
                 for side in BOTH
             }
             self.ready = True
@@ -309,7 +309,7 @@ class Process:
             if not found:
                 return
             one = found[int(draw * len(found))]
-            app: Any = SimpleNamespace(context=self.context, database=self.database, bell=self.bell,
+            app: Any = SimpleNamespace(context=self.context, database=self.database, wakeup=self.wakeup,
                                        engine=SimpleNamespace(running=True))  # fmt: skip
             query = "SELECT ref FROM alias WHERE pair = ?"
             refs = await self.database.read(lambda tx: [ref for (ref,) in tx.execute(query, (one.pair,))])
@@ -338,12 +338,12 @@ class Process:
         async def run() -> None:
             if await self.database.read(brakes.standing):
                 await self.database.write(let_go)
-                self.bell.ring("deliver.gosuslugi", "deliver.emias")
+                self.wakeup.ring("deliver.gosuslugi", "deliver.emias")
             if "new policy" in self.town.weather.shares:
                 await self._say_whose_policy()
             held = [one.id for one in await self.database.read(drift.standing) if one.risk == "breaking"]
             if held and not self.town.portals["emias"].renames:  # the release was taken back
-                app: Any = SimpleNamespace(context=self.context, database=self.database, bell=self.bell,
+                app: Any = SimpleNamespace(context=self.context, database=self.database, wakeup=self.wakeup,
                                            engine=SimpleNamespace(running=True))  # fmt: skip
                 await end_drift(app, EndDrift(held))
 
@@ -370,7 +370,7 @@ class Process:
 
         async def run() -> None:
             await self.database.write(note)
-            self.bell.ring("deliver.gosuslugi", "deliver.emias")
+            self.wakeup.ring("deliver.gosuslugi", "deliver.emias")
 
         self.begin(run())
 

@@ -162,17 +162,17 @@ class World:
         return self.folder / "history.sqlite"
 
     def _start(self) -> None:
-        self.bell = Wakeup()
+        self.wakeup = Wakeup()
         self.database = InlineDatabase(self.path)
         self.pollers = {
-            side: SteppedPoller(self.context, self.database, self.portals[side], self.bell) for side in BOTH
+            side: SteppedPoller(self.context, self.database, self.portals[side], self.wakeup) for side in BOTH
         }
         self.deliverers = {
-            side: Deliverer(self.context, self.database, self.portals[side], self.bell) for side in BOTH
+            side: Deliverer(self.context, self.database, self.portals[side], self.wakeup) for side in BOTH
         }
         secret = "whsec_" + "c2ltdWxhdGlvbg=="
         self.receivers = {
-            side: Receiver(self.context, self.database, self.portals[side], self.bell, secret)
+            side: Receiver(self.context, self.database, self.portals[side], self.wakeup, secret)
             for side in BOTH
         }
 
@@ -274,7 +274,10 @@ class World:
             return
         one = found[number % len(found)]
         app: Any = SimpleNamespace(
-            context=self.context, database=self.database, bell=self.bell, engine=SimpleNamespace(running=True)
+            context=self.context,
+            database=self.database,
+            wakeup=self.wakeup,
+            engine=SimpleNamespace(running=True),
         )
         call = resolve_conflict(app, ResolveConflict(id=one.id, take=take))
         try:

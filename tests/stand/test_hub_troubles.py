@@ -11,10 +11,10 @@ import pytest
 from aiohttp import web
 from lxml import etree
 
-from medmost_stand.gosuslugi.fer.client import Dialogue
-from medmost_stand.gosuslugi.fer.envelope import V1, V2, answer, parse
-from medmost_stand.gosuslugi.fer.troubles import HubTroubles
-from medmost_stand.refusal import Refusal
+from medmost_stand.gosuslugi.fer.client import HubSession
+from medmost_stand.gosuslugi.fer.envelope import V1, V2, build_response, parse
+from medmost_stand.gosuslugi.fer.troubles import HubFaultInjector
+from medmost_stand.rejection import RequestRejected
 from stand.running import Client, running_stand
 from support.ports import free_port
 
@@ -36,7 +36,7 @@ class FakeClinic:
         self.max_concurrent = max(self.max_concurrent, self._active)
         await asyncio.sleep(self.delay_seconds)
         self._active -= 1
-        body = answer(soap_request, {"Status_Code": "SUCCESS", "Book_Id_Mis": "b-1"})
+        body = build_response(soap_request, {"Status_Code": "SUCCESS", "Book_Id_Mis": "b-1"})
         return web.Response(body=body, content_type="text/xml")
 
     @asynccontextmanager
@@ -62,12 +62,12 @@ class FakeRequest:
         return self._body
 
 
-async def book(faults: HubTroubles, url: str, slot: str, patient: str = ANNA) -> etree._Element:
-    return await faults.ask(Dialogue(url), "CreateAppointment", {"Slot_Id": slot}, patient)
+async def book(faults: HubFaultInjector, url: str, slot: str, patient: str = ANNA) -> etree._Element:
+    return await faults.ask(HubSession(url), "CreateAppointment", {"Slot_Id": slot}, patient)
 
 
 async def test_hub_repeats_requests_sends_them_concurrently_and_switches_version() -> None:
-    clinic, faults = FakeClinic(), HubTroubles()
+    clinic, faults = FakeClinic(), HubFaultInjector()
     async with clinic.serve() as url:
         await book(faults, url, "t-1")
         assert clinic.requests == [(V2, "t-1")]
@@ -83,7 +83,7 @@ async def test_hub_repeats_requests_sends_them_concurrently_and_switches_version
 
 
 async def test_hub_requests_a_slot_that_another_citizen_has_booked() -> None:
-    clinic, faults = FakeClinic(), HubTroubles()
+    clinic, faults = FakeClinic(), HubFaultInjector()
     async with clinic.serve() as url:
         for patient in (ANNA, BORIS):
             await faults.tell(FakeRequest({"gone": True}))
@@ -93,11 +93,11 @@ async def test_hub_requests_a_slot_that_another_citizen_has_booked() -> None:
 
 
 async def test_hub_disconnects_before_the_response() -> None:
-    clinic, faults = FakeClinic(), HubTroubles()
+    clinic, faults = FakeClinic(), HubFaultInjector()
     clinic.delay_seconds = 5
     async with clinic.serve() as url:
         await faults.tell(FakeRequest({"hang_up": 0.1}))
-        with pytest.raises(Refusal, match="попробуйте позже"):
+        with pytest.raises(RequestRejected, match="попробуйте позже"):
             await book(faults, url, "t-1")
 
 

@@ -97,7 +97,7 @@ class Bridge:
             database=self.database,
             context=self.context,
             engine=self.engine,
-            bell=self.engine.bell,
+            wakeup=self.engine.wakeup,
             systems=self.systems,
         )
 

@@ -19,7 +19,7 @@ _ASSIGNMENT = re.compile(r"""\s*((?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|
 _SYNTAX_POSITION = re.compile(r"\(at line (\d+), column (\d+)\)")
 
 
-class Trouble(msgspec.Struct, frozen=True):
+class ConfigProblem(msgspec.Struct, frozen=True):
     """One configuration error, with its message in Russian and English."""
 
     code: str
@@ -32,13 +32,13 @@ class ConfigErrors:
     """A collector of configuration errors, so that all of them can be reported together."""
 
     def __init__(self) -> None:
-        self.found: list[Trouble] = []
+        self.found: list[ConfigProblem] = []
         self.unregistered = False
         """Whether any of the files that `medmost access` creates or prompts for are missing."""
 
     def add(self, code: str, location: tuple[str, str], ru: str, en: str) -> None:
         """Add an error. `location` describes where it occurs, in Russian and in English."""
-        self.found.append(Trouble(code, location[0], f"{location[0]}: {ru}", f"{location[1]}: {en}"))
+        self.found.append(ConfigProblem(code, location[0], f"{location[0]}: {ru}", f"{location[1]}: {en}"))
 
     def raise_if_any(self) -> None:
         if self.found:

@@ -24,7 +24,7 @@ from medmost.console.error_handlers import on_http, on_medmost, on_other, on_rec
 from medmost.console.soap import soap_routes
 from medmost.domain.errors import MedmostError
 from medmost.features.citizen import views as citizen
-from medmost.operations.base import Act, Answer, Request
+from medmost.operations.base import Answer, Request, WriteOperation
 from medmost.operations.discovery import modules_of
 from medmost.web.guards import WebRequest, check_origin, guard, language_cookie, optional_user
 from medmost.web.ports import ConsolePorts
@@ -62,7 +62,7 @@ def ports_for(user: SignedInUser | None, ports: ConsolePorts) -> ConsolePorts:
     """Return the ports for one request, with every state-changing operation attributed to `user`."""
 
     async def run(request: Request[Answer]) -> Answer:
-        if user is not None and isinstance(request, Act):
+        if user is not None and isinstance(request, WriteOperation):
             request.actor, request.alone = user.name, False
         return await ports.run(request)
 

@@ -21,7 +21,7 @@ from medmost.files.yaml_source import YamlSource
 from medmost.mapping.overlay import layered
 
 Wire = str | int | bool
-Word = Annotated[str, Meta(min_length=1)]
+NonEmptyString = Annotated[str, Meta(min_length=1)]
 
 
 class DataClass(StrEnum):
@@ -37,8 +37,8 @@ class DataClass(StrEnum):
 class Title(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The same in both languages of the people who read it."""
 
-    ru: Word
-    en: Word
+    ru: NonEmptyString
+    en: NonEmptyString
 
     def in_lang(self, lang: str) -> str:
         return self.ru if lang == "ru" else self.en
@@ -47,7 +47,7 @@ class Title(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class Copy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A to-only rule: the value is written there as well and never read from there."""
 
-    at: Word
+    at: NonEmptyString
     reason: Title
     form: str | None = msgspec.field(default=None, name="as")  # defaults to the format of the primary path
 
@@ -55,7 +55,7 @@ class Copy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 class Place(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Where one system shows a field. The words of a path are told in `paths`."""
 
-    at: Word
+    at: NonEmptyString
     also: tuple[str, ...] = msgspec.field(default=(), name="or")  # alternatives, read if `at` is empty
     form: str | None = msgspec.field(default=None, name="as")
     writes: bool = True  # False: read-only, because this side is the field's source
@@ -99,13 +99,13 @@ class Example(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 class RowField(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A field of a row inside a list."""
 
-    name: Word
+    name: NonEmptyString
     title: Title
     gosuslugi: Place | None = None
     emias: Place | None = None
     required: bool = False
     words: Literal[True] | None = None  # a non-numeric value is passed through unchanged
-    empty: Word | None = None  # the placeholder for a missing value, for systems that require one
+    empty: NonEmptyString | None = None  # the placeholder for a missing value, for systems that require one
     codes: dict[str, CodeRule] = {}
     crosswalk: str | None = None  # the name of a code table (mapping.crosswalk), instead of `codes`
     example: Any = None  # the canonical value in the kind's sample
@@ -136,7 +136,7 @@ class Constant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """What every record that we create there holds, whatever its fields; it is neither read nor compared."""
 
     side: Side
-    at: Word
+    at: NonEmptyString
     value: str | int | bool
     reason: Title
 
@@ -154,16 +154,16 @@ class Sample(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 class ClinicalPart(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """An object or a list of objects in which each member must be either mapped or listed in `ignore`."""
 
-    ignore: tuple[Word, ...] = ()  # a trailing * matches any ending
+    ignore: tuple[NonEmptyString, ...] = ()  # a trailing * matches any ending
 
 
 class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """One file."""
 
-    kind: Word
-    collection: Word
+    kind: NonEmptyString
+    collection: NonEmptyString
     title: Title
-    fhir: Word
+    fhir: NonEmptyString
     key: tuple[str, ...]
     fields: tuple[FieldRule, ...]
     source: Side | None = None
@@ -181,7 +181,7 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     unknown: Literal["keep"] = "keep"  # unmapped fields are preserved; there is no other option
     constants: tuple[Constant, ...] = ()
     # side -> path of a part ("." for the top level); any other member in such a part holds the record
-    clinical_parts: dict[Side, dict[Word, ClinicalPart]] | None = None
+    clinical_parts: dict[Side, dict[NonEmptyString, ClinicalPart]] | None = None
     sample: Sample | None = None
 
     def written_on_refusal(self) -> dict[str, dict[str, str | None]]:

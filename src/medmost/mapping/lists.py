@@ -11,7 +11,7 @@ from medmost.domain import history
 from medmost.domain.record import Doc, Fields, Problem
 from medmost.domain.values.normalize import with_amounts
 from medmost.domain.values.path_writer import put
-from medmost.domain.values.paths import shown
+from medmost.domain.values.paths import value_at
 from medmost.mapping.formats import Lens
 from medmost.mapping.value_errors import BadValue, missing, value_class
 
@@ -43,7 +43,7 @@ class ListPlan(msgspec.Struct, frozen=True, kw_only=True):
 
 def read_list(doc: Doc, plan: ListPlan, problems: list[Problem]) -> list[Fields]:
     """Return the rows of a list. A history is sorted by time and includes the status in the header."""
-    rows = _read_rows(shown(doc, plan.keys), plan, problems)
+    rows = _read_rows(value_at(doc, plan.keys), plan, problems)
     if not plan.grows:
         return rows
     for row in rows:
@@ -57,7 +57,7 @@ def read_list(doc: Doc, plan: ListPlan, problems: list[Problem]) -> list[Fields]
 
 def replace_list(doc: Doc, plan: ListPlan, rows: list[Fields]) -> None:
     """Replace the rows. An existing row with the same row key retains its unmapped members."""
-    wire_value = shown(doc, plan.keys)
+    wire_value = value_at(doc, plan.keys)
     problems: list[Problem] = []
     before = _read_rows(wire_value, plan, problems)
     same = before == rows or (
@@ -86,7 +86,7 @@ def append_rows(doc: Doc, plan: ListPlan, rows: list[Fields]) -> None:
     new_rows = history.missing_rows(existing, sorted(rows, key=lambda row: str(row.get("at"))))
     if not new_rows:
         return
-    wire_value = shown(doc, plan.keys)
+    wire_value = value_at(doc, plan.keys)
     wire = list(wire_value) if isinstance(wire_value, list) else []
     present = _read_rows(wire, plan, [])
     header_rows = [plan.write(row, None) for row in history.missing_rows(present, existing)]
@@ -134,7 +134,7 @@ def _header_row(doc: Doc, plan: ListPlan, problems: list[Problem], *, alone: boo
         return None
     row: Fields = dict.fromkeys(("id", "origin", "status_id", "at", "title", "comment", "sender", "final"))
     for last in plan.last:
-        wire_value = shown(doc, last.keys)
+        wire_value = value_at(doc, last.keys)
         try:
             row[last.name] = last.lens.read(wire_value)
         except BadValue as unfit:

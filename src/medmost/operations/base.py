@@ -22,7 +22,7 @@ Short = Annotated[str, msgspec.Meta(max_length=500)]
 SideName = Annotated[str, msgspec.Meta(pattern="^(gosuslugi|emias)$")]
 
 
-Words = dict[str, str]
+LocalizedText = dict[str, str]
 """A text in both languages, keyed by `ru` and `en`."""
 
 
@@ -55,7 +55,7 @@ class Request(msgspec.Struct, Generic[Answer], forbid_unknown_fields=True):
         return 0
 
 
-class Act(Request[Answer], kw_only=True):
+class WriteOperation(Request[Answer], kw_only=True):
     """A request that changes state. The entry point that receives the request sets both attributes.
 
     Attributes:

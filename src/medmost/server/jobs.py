@@ -68,7 +68,7 @@ def jobs(
             coroutines.append(PlannedDocuments(app.engine, app.drafts).run(stop))
     if "notify" in roles:
         coroutines += [
-            forward_events(app.notifier, app.database, app.bell, stop),
+            forward_events(app.notifier, app.database, app.wakeup, stop),
             check_certificate_and_disk(app, stop),
             Anchoring(app).keep(stop),
         ]
@@ -144,7 +144,7 @@ async def take_event_answers(app: App, stop: asyncio.Event) -> None:
     """Consume the portal's responses to request status events, if these are sent through SMEV 3."""
     events = status_events(app.config, app.context, app.database)
     if events is not None:
-        ring = partial(app.bell.ring, "deliver.gosuslugi")
+        ring = partial(app.wakeup.ring, "deliver.gosuslugi")
         leader = app.engine.leaders.leader_for("smev3")
         await SmevReplyConsumer(app.context, app.database, events, ring).run(stop, leader)
 

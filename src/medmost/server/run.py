@@ -228,7 +228,7 @@ def registry_door(app: App) -> dict[str, SoapHandler]:
     gosuslugi, templates_dir = app.config.systems.gosuslugi, app.config.folder / TEMPLATES_DIR
     if not gosuslugi.remd.url or "remd" not in gosuslugi.channels.values():
         return {}
-    ring = partial(app.bell.ring, "deliver.gosuslugi")
+    ring = partial(app.wakeup.ring, "deliver.gosuslugi")
     return {
         PATH: RemdEndpoint(
             app.context,
@@ -261,7 +261,7 @@ def provider_of(app: App) -> Provider | None:
 async def wake_on_stop(app: App, stop: asyncio.Event) -> None:
     """Wake all waiting tasks at shutdown so that they exit immediately."""
     await stop.wait()
-    app.bell.notify_shutdown()
+    app.wakeup.notify_shutdown()
 
 
 KEY_SECONDS = 10.0

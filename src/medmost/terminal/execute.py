@@ -34,10 +34,10 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
     """
     import msgspec
 
-    from medmost.operations.base import Act
+    from medmost.operations.base import WriteOperation
     from medmost.terminal.control_client import ask as ask_running
 
-    if isinstance(request, Act):
+    if isinstance(request, WriteOperation):
         request.actor = actor()
     args = msgspec.to_builtins(request)
     try:

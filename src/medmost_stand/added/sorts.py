@@ -13,8 +13,8 @@ from medmost_stand.added.types import Type
 from medmost_stand.dialect import Form
 from medmost_stand.world.cast import Cast
 from medmost_stand.world.clinics import Desk
-from medmost_stand.world.model import Body, Citizen, Record, System, Twin
-from medmost_stand.world.twins import DIFFERING, ONLY_EMIAS, Maker, handful, share
+from medmost_stand.world.entities import DIFFERING, ONLY_EMIAS, Maker, handful, share
+from medmost_stand.world.model import Body, Citizen, Entity, Record, System
 
 OTHER: Mapping[System, System] = {"emias": "gosuslugi", "gosuslugi": "emias"}
 
@@ -72,7 +72,7 @@ class Added:
         """`body` of one system."""
         return lambda record: self.body(system, record)
 
-    def twins(self, make: Maker, parts: Cast, desks: list[Desk], people: int, today: date) -> list[Twin]:
+    def entities(self, make: Maker, parts: Cast, desks: list[Desk], people: int, today: date) -> list[Entity]:
         """The seeded records as each system may know them:
         level, one-sided, differing, unlinked, invalid, foreign.
         """
@@ -80,17 +80,17 @@ class Added:
             return []
         growing = _Growing(self, self.planting, make, desks, today)
         count = max(4, round(people * self.planting.per_person))
-        twins = growing.patients(parts, count)
+        entities = growing.patients(parts, count)
         if self.personal and self.planting.flow != "gosuslugi":
-            twins += growing.at_emias(parts.newcomers, share(count, 0.03), "one_sided")
-            twins += growing.at_emias(parts.unlinked, share(count, 0.17), "unlinked")
-        twins += growing.invalid(parts, handful(people, 2))
+            entities += growing.at_emias(parts.newcomers, share(count, 0.03), "one_sided")
+            entities += growing.at_emias(parts.unlinked, share(count, 0.17), "unlinked")
+        entities += growing.invalid(parts, handful(people, 2))
         if self.planting.flow is not None:
             other = OTHER[self.planting.flow]
-            twins += [
+            entities += [
                 make.only(other, growing.record(parts.patients), "foreign") for _ in range(handful(people, 4))
             ]
-        return twins
+        return entities
 
 
 class _Growing:
@@ -119,24 +119,24 @@ class _Growing:
                 self._taken.add(key)
                 return made
 
-    def patients(self, parts: Cast, count: int) -> list[Twin]:
+    def patients(self, parts: Cast, count: int) -> list[Entity]:
         places = list(range(count))
         self.rng.shuffle(places)
         fresh = set(places[: share(count, ONLY_EMIAS)])
         changed = set(places[len(fresh) :][: share(count, DIFFERING)]) if self.planting.differ else set()
-        twins: list[Twin] = []
+        entities: list[Entity] = []
         for place in range(count):
             record = self.record(parts.patients)
             if place in fresh:
                 side: System = self.planting.flow or ("emias" if place % 2 else "gosuslugi")
-                twins.append(self.make.only(side, record, "one_sided"))
+                entities.append(self.make.only(side, record, "one_sided"))
             elif place in changed:
-                twins.append(self.differing(record, parts.patients, len(twins)))
+                entities.append(self.differing(record, parts.patients, len(entities)))
             else:
-                twins.append(self.make.level(record))
-        return twins
+                entities.append(self.make.level(record))
+        return entities
 
-    def differing(self, record: Record, whose: list[Citizen], turn: int) -> Twin:
+    def differing(self, record: Record, whose: list[Citizen], turn: int) -> Entity:
         """The two systems disagree on one field; another value is looked for a few times."""
         names = list(self.planting.differ)
         name = names[turn % len(names)]
@@ -149,10 +149,10 @@ class _Growing:
                 return self.make.differing(self.planting.differ[name], record, {**record, name: value})
         return self.make.level(record)
 
-    def at_emias(self, whose: list[Citizen], count: int, mark: Any) -> list[Twin]:
+    def at_emias(self, whose: list[Citizen], count: int, mark: Any) -> list[Entity]:
         return [self.make.only("emias", self.record(whose), mark) for _ in range(count)]
 
-    def invalid(self, parts: Cast, count: int) -> list[Twin]:
+    def invalid(self, parts: Cast, count: int) -> list[Entity]:
         """Values that fit nothing, in a field that has such values,
         at the system where the collection is entered.
         """
@@ -163,13 +163,13 @@ class _Growing:
         column = min(breakable, key=lambda one: one.name in self.added.key, default=None)
         if column is None:
             return []
-        twins = []
+        entities = []
         for _ in range(count):
             record = self.record(parts.patients)
             overlay: Body = self.added.body(side, record)
             _put(overlay, column.at[side], column.type.broken)
-            twins.append(self.make.only(side, record, "invalid", overlay))
-        return twins
+            entities.append(self.make.only(side, record, "invalid", overlay))
+        return entities
 
 
 def _put(body: Body, path: str, value: Any) -> None:

@@ -10,7 +10,7 @@ from aiohttp import BasicAuth, web
 from medmost_stand.api import json_response
 from medmost_stand.call import Call
 from medmost_stand.emias.points import Points
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.tokens import Tokens, bearer
 
 
@@ -40,20 +40,23 @@ class EmiasAuth:
         """Authenticate a request and return its client ID.
 
         Raises:
-            Refusal: With status 401 if the token or API key is missing or invalid. With status 403 if they
+            RequestRejected: With status 401 if the token or API key is missing or invalid. With status 403 if
+            they
                 belong to different clients, or if the client has no exchange access.
         """
         client = self._tokens.client(bearer(request.headers.get("Authorization")))
         api_key = request.headers.get("X-API-Key")
         if not api_key:
-            raise Refusal(Reason.API_KEY_MISSING, "Нет ключа интеграции: нужен заголовок X-API-Key")
+            raise RequestRejected(Reason.API_KEY_MISSING, "Нет ключа интеграции: нужен заголовок X-API-Key")
         owner = self._points.by_key(api_key)
         if owner is None:
-            raise Refusal(Reason.API_KEY_UNKNOWN, "Ключ интеграции не зарегистрирован")
+            raise RequestRejected(Reason.API_KEY_UNKNOWN, "Ключ интеграции не зарегистрирован")
         if owner.client_id != client:
-            raise Refusal(Reason.API_KEY_FOREIGN, "Маркер доступа и ключ интеграции выданы разным системам")
+            raise RequestRejected(
+                Reason.API_KEY_FOREIGN, "Маркер доступа и ключ интеграции выданы разным системам"
+            )
         if not owner.allowed:
-            raise Refusal(Reason.TOKEN_FOREIGN, "Этой системе обмен не разрешён")
+            raise RequestRejected(Reason.TOKEN_FOREIGN, "Этой системе обмен не разрешён")
         return client
 
 
@@ -63,7 +66,7 @@ async def _credentials(request: web.Request) -> dict[str, str]:
         try:
             body = orjson.loads(await request.read())
         except orjson.JSONDecodeError:
-            raise Refusal(Reason.BAD_REQUEST, "Тело запроса не разбирается как JSON") from None
+            raise RequestRejected(Reason.BAD_REQUEST, "Тело запроса не разбирается как JSON") from None
         if isinstance(body, dict):
             fields = {name: value for name, value in body.items() if isinstance(value, str)}
     else:
@@ -73,7 +76,9 @@ async def _credentials(request: web.Request) -> dict[str, str]:
         try:
             basic = BasicAuth.decode(header, "utf-8")
         except (ValueError, binascii.Error):
-            raise Refusal(Reason.BAD_REQUEST, "Заголовок Authorization: Basic не разбирается") from None
+            raise RequestRejected(
+                Reason.BAD_REQUEST, "Заголовок Authorization: Basic не разбирается"
+            ) from None
         fields |= {"client_id": basic.login, "client_secret": basic.password}
     return fields
 

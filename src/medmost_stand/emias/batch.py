@@ -11,9 +11,9 @@ from medmost_stand.api import json_response
 from medmost_stand.call import Call
 from medmost_stand.effects import Actor
 from medmost_stand.emias.wire import error_object, status_of
-from medmost_stand.idempotency import Answer, fingerprint
+from medmost_stand.idempotency import StoredResponse, fingerprint
 from medmost_stand.record import Record
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 
 MAX_BATCH_SIZE = 500
@@ -35,9 +35,9 @@ class EmiasBatch:
         """
         items = (await call.json()).get("items")
         if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
-            raise Refusal(Reason.INVALID_FIELD, "Поле «items»: нужен список операций", "items")
+            raise RequestRejected(Reason.INVALID_FIELD, "Поле «items»: нужен список операций", "items")
         if len(items) > MAX_BATCH_SIZE:
-            raise Refusal(Reason.TOO_LARGE, f"В пакете не больше {MAX_BATCH_SIZE} операций", "items")
+            raise RequestRejected(Reason.TOO_LARGE, f"В пакете не больше {MAX_BATCH_SIZE} операций", "items")
         results = [self._run_item(call, item) for item in items]
         await self._system.storage.committed()
         return json_response(b'{"items":[' + b",".join(results) + b"]}", 207)
@@ -45,8 +45,8 @@ class EmiasBatch:
     def _run_item(self, call: Call, item: dict[str, Any]) -> bytes:
         try:
             status, record = self._apply(call, item)
-        except Refusal as refusal:
-            return orjson.dumps({"status": status_of(refusal), "error": error_object(refusal)})
+        except RequestRejected as rejection:
+            return orjson.dumps({"status": status_of(rejection), "error": error_object(rejection)})
         return b'{"status":%d,"record":%b}' % (status, record)
 
     def _apply(self, call: Call, item: dict[str, Any]) -> tuple[int, bytes]:
@@ -59,15 +59,17 @@ class EmiasBatch:
         if method == "DELETE":
             return 200, serialize(self._system.delete(call.collection, record_id, _version(item), actor))
         if not isinstance(record, dict):
-            raise Refusal(Reason.INVALID_FIELD, "Поле «record»: нужен объект", "record")
+            raise RequestRejected(Reason.INVALID_FIELD, "Поле «record»: нужен объект", "record")
         if method == "PUT":
             expected = _version(item)
             if expected is None:
-                raise Refusal(Reason.VERSION_REQUIRED, "Поле «version»: нужна версия записи", "version")
+                raise RequestRejected(
+                    Reason.VERSION_REQUIRED, "Поле «version»: нужна версия записи", "version"
+                )
             return 200, serialize(self._system.replace(call.collection, record_id, record, expected, actor))
         if method == "POST":
             return 201, self._create(call, record, actor)
-        raise Refusal(Reason.INVALID_FIELD, "Поле «method»: GET, POST, PUT или DELETE", "method")
+        raise RequestRejected(Reason.INVALID_FIELD, "Поле «method»: GET, POST, PUT или DELETE", "method")
 
     def _create(self, call: Call, body: dict[str, Any], actor: Actor) -> bytes:
         # Use the fingerprint of a single POST, so that a retry outside a batch counts as the same request.
@@ -82,7 +84,7 @@ class EmiasBatch:
         if actor.key:
             headers = {"Location": f"/api/v1/{call.collection}/{record.id}", "ETag": f'"{record.version}"'}
             self._system.idempotency.remember(
-                call.client, actor.key, request_digest, Answer(201, headers, serialized)
+                call.client, actor.key, request_digest, StoredResponse(201, headers, serialized)
             )
         return serialized
 
@@ -92,5 +94,5 @@ def _version(item: dict[str, Any]) -> int | None:
     if version is None:
         return None
     if isinstance(version, bool) or not str(version).strip('"').isdigit():
-        raise Refusal(Reason.INVALID_FIELD, "Поле «version»: нужна версия записи", "version")
+        raise RequestRejected(Reason.INVALID_FIELD, "Поле «version»: нужна версия записи", "version")
     return int(str(version).strip('"'))

@@ -13,10 +13,10 @@ from medmost_stand.dialect import Body
 from medmost_stand.effects import Actor
 from medmost_stand.emias.pages import PageTokens, page_size
 from medmost_stand.emias.wire import parse_since, stamp_text
-from medmost_stand.idempotency import Answer, fingerprint
+from medmost_stand.idempotency import StoredResponse, fingerprint
 from medmost_stand.record import Record
 from medmost_stand.records import found_by_key
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 
 CreateCall = Callable[[Actor], Record]
@@ -26,13 +26,15 @@ def version_of(header: str | None) -> int | None:
     """Parse the version in an `If-Match` header (`"17"`, `17` or `W/"17"`), or return None if it is absent.
 
     Raises:
-        Refusal: VERSION_MISMATCH if the header is malformed.
+        RequestRejected: VERSION_MISMATCH if the header is malformed.
     """
     if header is None:
         return None
     text = header.strip().removeprefix("W/").strip('"')
     if not text.isascii() or not text.isdigit():
-        raise Refusal(Reason.VERSION_MISMATCH, 'If-Match: нужна версия записи в кавычках, например "3"')
+        raise RequestRejected(
+            Reason.VERSION_MISMATCH, 'If-Match: нужна версия записи в кавычках, например "3"'
+        )
     return int(text)
 
 
@@ -106,7 +108,7 @@ class EmiasExchange:
             record = write(actor)
             location = f"/api/v1/{record.collection}/{record.id}"
             headers = {"Location": location, "ETag": f'"{record.version}"'}
-            response = Answer(201, headers, self._system.dialect.listed(record))
+            response = StoredResponse(201, headers, self._system.dialect.listed(record))
             if actor.key:
                 self._system.idempotency.remember(call.client, actor.key, request_digest, response)
         await self._system.storage.committed()
@@ -117,7 +119,7 @@ class EmiasExchange:
         body = await call.json()
         expected = version_of(call.request.headers.get("If-Match"))
         if expected is None:
-            raise Refusal(Reason.VERSION_REQUIRED, "Нужен заголовок If-Match с версией записи")
+            raise RequestRejected(Reason.VERSION_REQUIRED, "Нужен заголовок If-Match с версией записи")
         record = self._system.replace(call.collection, call.id, body, expected, actor_of(call))
         await self._system.storage.committed()
         return self._record_response(record)

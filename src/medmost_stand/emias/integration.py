@@ -13,7 +13,7 @@ from medmost_stand.dialect import COLLECTIONS
 from medmost_stand.emias.integration_api import IntegrationApi
 from medmost_stand.emias.points import Points
 from medmost_stand.emias.staff_auth import StaffAuth
-from medmost_stand.refusal import Refusal
+from medmost_stand.rejection import RequestRejected
 from medmost_stand.screens import Form, Screens
 from medmost_stand.storage import Storage
 from medmost_stand.subscriptions import Subscriptions
@@ -63,8 +63,8 @@ class IntegrationPage:
                 credentials = {"client_secret": self._points.new_secret(call.client, client_id)}
                 credentials["api_key"] = self._points.new_key(call.client, client_id)[1]
             await self._storage.committed()
-        except Refusal as refusal:
-            return self._render(call, 422, problem=refusal.text, values=fields)
+        except RequestRejected as rejection:
+            return self._render(call, 422, problem=rejection.text, values=fields)
         return self._render(call, made=credentials | {"client_id": client_id})
 
     async def secret(self, call: Call) -> web.Response:
@@ -73,8 +73,8 @@ class IntegrationPage:
             await self._screens.form(call)
             plain = self._points.new_secret(call.client, call.id)
             await self._storage.committed()
-        except Refusal as refusal:
-            return self._render(call, 422, problem=refusal.text)
+        except RequestRejected as rejection:
+            return self._render(call, 422, problem=rejection.text)
         return self._render(call, made={"client_id": call.id, "client_secret": plain})
 
     async def key(self, call: Call) -> web.Response:
@@ -83,8 +83,8 @@ class IntegrationPage:
             await self._screens.form(call)
             _, plain = self._points.new_key(call.client, call.id)
             await self._storage.committed()
-        except Refusal as refusal:
-            return self._render(call, 422, problem=refusal.text)
+        except RequestRejected as rejection:
+            return self._render(call, 422, problem=rejection.text)
         return self._render(call, made={"client_id": call.id, "api_key": plain})
 
     async def drop_key(self, call: Call, fields: Form) -> web.Response:

@@ -10,7 +10,7 @@ import orjson
 
 from medmost_stand.record import Record
 from medmost_stand.records import Shelf
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 MAX_PAGE_SIZE = 1000
 
@@ -35,7 +35,7 @@ class PageTokens:
         """Return the position at which the list continues.
 
         Raises:
-            Refusal: BAD_PAGE if this system did not issue the token for this collection.
+            RequestRejected: BAD_PAGE if this system did not issue the token for this collection.
         """
         try:
             raw = base64.urlsafe_b64decode(token.encode() + b"=" * (-len(token) % 4))
@@ -43,10 +43,10 @@ class PageTokens:
             raw = b""
         signature, payload = raw[:16], raw[16:]
         if not payload or not hmac.compare_digest(signature, self._sign(payload)):
-            raise Refusal(Reason.BAD_PAGE, "pageToken не выдан этой системой", "pageToken")
+            raise RequestRejected(Reason.BAD_PAGE, "pageToken не выдан этой системой", "pageToken")
         collection, stamp, record_id = orjson.loads(payload)
         if collection != shelf.form.collection:
-            raise Refusal(Reason.BAD_PAGE, f"pageToken выдан для списка {collection}", "pageToken")
+            raise RequestRejected(Reason.BAD_PAGE, f"pageToken выдан для списка {collection}", "pageToken")
         return shelf.after(stamp, record_id)
 
     def _sign(self, payload: bytes) -> bytes:
@@ -54,9 +54,11 @@ class PageTokens:
 
 
 def page_size(text: str | None) -> int:
-    """Parse the requested page size, or raise `Refusal` (INVALID_FIELD). The default is `MAX_PAGE_SIZE`."""
+    """Parse the page size, or reject it with INVALID_FIELD. The default is `MAX_PAGE_SIZE`."""
     if text is None:
         return MAX_PAGE_SIZE
     if not text.isascii() or not text.isdigit() or not 1 <= int(text) <= MAX_PAGE_SIZE:
-        raise Refusal(Reason.INVALID_FIELD, f"pageSize: нужно число от 1 до {MAX_PAGE_SIZE}", "pageSize")
+        raise RequestRejected(
+            Reason.INVALID_FIELD, f"pageSize: нужно число от 1 до {MAX_PAGE_SIZE}", "pageSize"
+        )
     return int(text)

@@ -15,8 +15,8 @@ from typing import Any
 import orjson
 
 from medmost_stand.dialect import Body
-from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.register import Organization, Secret, digest, named, organization_of
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.storage import Storage
 
 _META = "points"
@@ -83,14 +83,14 @@ class Points:
         """Create or update a point. Return the point and whether it is new.
 
         Raises:
-            Refusal: If another account owns the client ID, or a field is invalid.
+            RequestRejected: If another account owns the client ID, or a field is invalid.
         """
         if not _CLIENT.fullmatch(client_id):
             text = "client_id: от 3 до 64 строчных латинских букв, цифр и дефисов, сначала буква"
-            raise Refusal(Reason.INVALID_FIELD, text, "client_id")
+            raise RequestRejected(Reason.INVALID_FIELD, text, "client_id")
         old = self._points.get(client_id)
         if old is not None and old.organization.owner != owner:
-            raise Refusal(Reason.DUPLICATE, "Этот client_id уже занят", "client_id")
+            raise RequestRejected(Reason.DUPLICATE, "Этот client_id уже занят", "client_id")
         submitted = body.get("organization")
         organization = organization_of(submitted if isinstance(submitted, dict) else {}, owner)
         name = named(str(body.get("name") or client_id), "name", "название до 255 знаков")
@@ -112,7 +112,7 @@ class Points:
         """Generate an API key. Return its stored form and the plain key, which cannot be retrieved again."""
         point = self.own(owner, client_id)
         if len(point.keys) >= MAX_API_KEYS:
-            raise Refusal(
+            raise RequestRejected(
                 Reason.DUPLICATE, f"У точки уже {MAX_API_KEYS} ключей: отзовите один из них", "api_keys"
             )
         plain = secrets.token_urlsafe(24)
@@ -121,19 +121,19 @@ class Points:
         return key, plain
 
     def drop_key(self, owner: str, client_id: str, key_id: str) -> Point:
-        """Revoke an API key and return the updated point, or raise `Refusal` (NOT_FOUND)."""
+        """Revoke an API key and return the updated point, or raise `RequestRejected` (NOT_FOUND)."""
         point = self.own(owner, client_id)
         remaining = tuple(key for key in point.keys if key.id != key_id)
         if len(remaining) == len(point.keys):
-            raise Refusal(Reason.NOT_FOUND, "Такого ключа нет")
+            raise RequestRejected(Reason.NOT_FOUND, "Такого ключа нет")
         self._put(replace(point, keys=remaining))
         return self._points[client_id]
 
     def own(self, owner: str, client_id: str) -> Point:
-        """Return a point that the account owns, or raise `Refusal` (NOT_FOUND)."""
+        """Return a point that the account owns, or raise `RequestRejected` (NOT_FOUND)."""
         point = self._points.get(client_id)
         if point is None or point.organization.owner != owner:
-            raise Refusal(Reason.NOT_FOUND, "У вас нет такой точки интеграции", "client_id")
+            raise RequestRejected(Reason.NOT_FOUND, "У вас нет такой точки интеграции", "client_id")
         return point
 
     def _put(self, point: Point) -> None:

@@ -13,7 +13,7 @@ from medmost_stand.emias.forms import VISIT
 from medmost_stand.emias.staff_auth import REGISTRY, StaffAuth
 from medmost_stand.end import EndState
 from medmost_stand.record import Record
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.screens import Screens, read_form
 from medmost_stand.world.acts import CANCEL_REASONS
 from medmost_stand.world.laboratory import PANELS
@@ -103,7 +103,9 @@ class Registry:
         visit = self.record("visits", call.id)
         schedules = self._system.shelves["schedules"].equal({"scheduleId": visit["scheduleId"]})
         if not schedules:
-            raise Refusal(Reason.NOT_FOUND, "У этой записи нет расписания: переносить некуда", status=404)
+            raise RequestRejected(
+                Reason.NOT_FOUND, "У этой записи нет расписания: переносить некуда", status=404
+            )
         policy = self.policy_of(visit)
         return self._render_slots(
             call, policy, cards.fields_with_id(schedules[0]), f"{REGISTRY}/visits/{call.id}/move"
@@ -122,25 +124,27 @@ class Registry:
         return self._render(call, "vaccination.html", policy=policy, values={"date": today, "dose": "1"})
 
     # ------------------------------------------------------------ also used by the form handlers
-    def render_form_error(self, call: Call, page: str, refusal: Refusal, **values: object) -> web.Response:
+    def render_form_error(
+        self, call: Call, page: str, rejection: RequestRejected, **values: object
+    ) -> web.Response:
         """Render a rejected form with the submitted values and the error."""
-        return self._render(call, page, 422, problem=refusal.text, **values)
+        return self._render(call, page, 422, problem=rejection.text, **values)
 
     def record(self, collection: str, record_id: str) -> dict[str, Any]:
-        """Return the fields and ID of a live record, or raise `Refusal` (NOT_FOUND).
+        """Return the fields and ID of a live record, or raise `RequestRejected` (NOT_FOUND).
 
         Missing fields default to an empty string.
         """
         record = self._system.shelves[collection].records.get(record_id)
         if record is None or record.deleted:
-            raise Refusal(Reason.NOT_FOUND, "Такой записи нет", status=404)
+            raise RequestRejected(Reason.NOT_FOUND, "Такой записи нет", status=404)
         return cards.fields_with_id(record)
 
     def policy_of(self, body: Body) -> dict[str, Any]:
-        """Return the policy that a patient's record references, or raise `Refusal` (NOT_FOUND)."""
+        """Return the policy that a patient's record references, or raise `RequestRejected` (NOT_FOUND)."""
         policies = self._system.shelves["policies"].equal({"policyNumber": body["policyNumber"]})
         if not policies:
-            raise Refusal(Reason.NOT_FOUND, "Полиса этой записи в системе нет", status=404)
+            raise RequestRejected(Reason.NOT_FOUND, "Полиса этой записи в системе нет", status=404)
         return cards.fields_with_id(policies[0])
 
     def _render_slots(self, call: Call, policy: Body, schedule: Body, action: str) -> web.Response:

@@ -20,7 +20,7 @@ from medmost_stand.emias import cards
 from medmost_stand.emias.registry import Registry
 from medmost_stand.emias.staff_auth import REGISTRY
 from medmost_stand.end import EndState
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.screens import Form, Screens
 from medmost_stand.world.laboratory import PANELS, Panel, Test, flag
 
@@ -74,7 +74,7 @@ class RegistryActions:
         """Mark a visit as arrived, fulfilled or missed, or cancel it with a reason."""
         visit, status = self._fields("visits", call.id), fields.get("status", "")
         if status not in cards.STATUSES or status == "REJECTED":
-            raise Refusal(Reason.INVALID_FIELD, "Выберите, что произошло с записью")
+            raise RequestRejected(Reason.INVALID_FIELD, "Выберите, что произошло с записью")
         changed = visit | {"status": status}
         if status == "CANCELLED":
             changed["cancelReason"] = fields.get("reason") or "Отменено регистратурой"
@@ -99,7 +99,7 @@ class RegistryActions:
         """Close a free slot or reopen a closed one."""
         slot, new_status = self._fields("slots", call.id), fields.get("status", "")
         if (slot["status"], new_status) not in (("FREE", "CLOSED"), ("CLOSED", "FREE")):
-            raise Refusal(
+            raise RequestRejected(
                 Reason.STATUS_BACKWARD, "Закрыть можно только свободное время, открыть — только закрытое"
             )
         message = f"{cards.format_time(slot['startTime'])}: {cards.SLOTS[new_status]}"
@@ -131,14 +131,14 @@ class RegistryActions:
             fields = await self._screens.form(call)
             panel = next((candidate for candidate in PANELS if candidate.code == fields.get("panel")), None)
             if panel is None:
-                raise Refusal(Reason.INVALID_FIELD, "Выберите анализ из списка")
+                raise RequestRejected(Reason.INVALID_FIELD, "Выберите анализ из списка")
             body = self._document(policy, panel, fields)
             return await self._write_and_redirect(
                 call, "POST", "results", None, body, patient_url(call.id), f"Внесено: {panel.title}"
             )
-        except Refusal as refusal:
+        except RequestRejected as rejection:
             context = {"policy": policy, "panels": PANELS, "panel": panel, "values": fields}
-            return self._registry.render_form_error(call, "result.html", refusal, **context)
+            return self._registry.render_form_error(call, "result.html", rejection, **context)
 
     async def vaccination(self, call: Call) -> web.Response:
         """Record a vaccination. If it is invalid, redisplay the form with its values."""
@@ -160,9 +160,9 @@ class RegistryActions:
             return await self._write_and_redirect(
                 call, "POST", "vaccinations", None, body, patient_url(call.id), message
             )
-        except Refusal as refusal:
+        except RequestRejected as rejection:
             return self._registry.render_form_error(
-                call, "vaccination.html", refusal, policy=policy, values=fields
+                call, "vaccination.html", rejection, policy=policy, values=fields
             )
 
     def _document(self, policy: Body, panel: Panel, fields: Form) -> Body:
@@ -170,7 +170,7 @@ class RegistryActions:
         rows = [_observation(test, fields.get(f"value-{test.code}", "")) for test in panel.tests]
         observations = [row for row in rows if row is not None]
         if not observations:
-            raise Refusal(Reason.INVALID_FIELD, "Впишите хотя бы одно значение")
+            raise RequestRejected(Reason.INVALID_FIELD, "Впишите хотя бы одно значение")
         document = {
             "documentId": str(uuid.uuid4()),
             "policyNumber": policy["policyNumber"],
@@ -191,7 +191,7 @@ class RegistryActions:
         record = self._system.shelves["slots"].records.get(slot_id)
         body = {} if record is None or record.deleted else record.fields()
         if body.get("scheduleId") != schedule["scheduleId"] or body.get("status") != "FREE":
-            raise Refusal(Reason.SLOT_TAKEN, "Это время уже занято: выберите другое")
+            raise RequestRejected(Reason.SLOT_TAKEN, "Это время уже занято: выберите другое")
         return body
 
     def _fields(self, collection: str, record_id: str) -> Body:
@@ -236,7 +236,9 @@ def _observation(test: Test, text: str) -> Body | None:
     except InvalidOperation:
         value = Decimal("NaN")
     if not value.is_finite() or abs(value) > 10**6:
-        raise Refusal(Reason.INVALID_FIELD, f"{test.name}: нужно число, например 5,4", f"value-{test.code}")
+        raise RequestRejected(
+            Reason.INVALID_FIELD, f"{test.name}: нужно число, например 5,4", f"value-{test.code}"
+        )
     low, high = Decimal(test.low), Decimal(test.high)
     return {
         "code": test.code,
@@ -260,4 +262,6 @@ def _parse_local_time(text: str) -> str | None:
     try:
         return datetime.fromisoformat(text).replace(tzinfo=MOSCOW).isoformat()
     except ValueError:
-        raise Refusal(Reason.INVALID_FIELD, "Когда взят материал: нужны дата и время", "taken") from None
+        raise RequestRejected(
+            Reason.INVALID_FIELD, "Когда взят материал: нужны дата и время", "taken"
+        ) from None

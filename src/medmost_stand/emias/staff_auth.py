@@ -9,7 +9,7 @@ from aiohttp import web
 
 from medmost_stand.accounts import STAFF, Account, find_staff_account
 from medmost_stand.call import Call
-from medmost_stand.refusal import Refusal
+from medmost_stand.rejection import RequestRejected
 from medmost_stand.screens import Form, Screens, moved, read_form
 from medmost_stand.sessions import own_path
 
@@ -42,8 +42,8 @@ class StaffAuth:
         """Validate the login and password, and start a session."""
         try:
             fields = await read_form(call)
-        except Refusal as refusal:
-            return self._render_login(call, "", 403, refusal.text)
+        except RequestRejected as rejection:
+            return self._render_login(call, "", 403, rejection.text)
         next_path, account = fields.get("next", ""), find_staff_account(fields.get("login", ""))
         password = fields.get("password", "")
         if account is None or not hmac.compare_digest(account.password.encode(), password.encode()):

@@ -16,7 +16,7 @@ def login_routes(staff_auth: StaffAuth, screens: Screens) -> list[Route]:
     """Return the routes for login, logout and the style sheet."""
     return [
         style_route(),
-        Route("GET", LOGIN, staff_auth.login_page, "Вход", "open", answers=PAGE, answer_type=HTML),
+        Route("GET", LOGIN, staff_auth.login_page, "Вход", "open", answers=PAGE, response_type=HTML),
         Route("POST", LOGIN, staff_auth.login, "Вход", "open", "", (), FIELDS, _LOGIN_RESPONSES, FORM, HTML),
         screens.act_route("/staff/logout", staff_auth.logout, lambda _: LOGIN, "Выход"),
     ]

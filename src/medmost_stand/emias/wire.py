@@ -12,7 +12,7 @@ from medmost_stand.clock import moment
 from medmost_stand.dialect import Body, Dialect
 from medmost_stand.emias.forms import FORMS, VISIT
 from medmost_stand.record import Record, joined
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 # EMIAS does not publish its error codes. The SIM_ prefix marks codes that the simulator defines.
 CODES: dict[Reason, tuple[int, str]] = {
@@ -73,40 +73,40 @@ class EmiasDialect(Dialect):
     def exported(self, record: Record) -> bytes:
         return self.listed(record)
 
-    def refusal_status(self, refusal: Refusal) -> int:
-        return status_of(refusal)
+    def refusal_status(self, rejection: RequestRejected) -> int:
+        return status_of(rejection)
 
-    def refusal_body(self, refusal: Refusal) -> Body:
-        return {"error": error_object(refusal)}
+    def refusal_body(self, rejection: RequestRejected) -> Body:
+        return {"error": error_object(rejection)}
 
     def new_id(self) -> str:
         return str(random.randrange(10**11, 10**12))
 
 
-def error_object(refusal: Refusal) -> dict[str, object]:
+def error_object(rejection: RequestRejected) -> dict[str, object]:
     """Return the EMIAS error object. Its `description` is the message for users."""
-    _, code = CODES[refusal.reason]
+    _, code = CODES[rejection.reason]
     return {
         "code": code,
-        "description": refusal.text,
-        "type": "BUSINESS" if status_of(refusal) in (409, 410, 412, 422) else "REQUEST",
+        "description": rejection.text,
+        "type": "BUSINESS" if status_of(rejection) in (409, 410, 412, 422) else "REQUEST",
         "origin": "EMIAS-STAND",
-        "field": refusal.field,
+        "field": rejection.field,
     }
 
 
-def status_of(refusal: Refusal) -> int:
+def status_of(rejection: RequestRejected) -> int:
     """Return the HTTP status for a rejected request."""
-    return refusal.status or CODES[refusal.reason][0]
+    return rejection.status or CODES[rejection.reason][0]
 
 
-def error_response(refusal: Refusal) -> web.Response:
+def error_response(rejection: RequestRejected) -> web.Response:
     """Return the EMIAS error response for a rejected request."""
-    headers = dict(refusal.headers)
-    status = status_of(refusal)
+    headers = dict(rejection.headers)
+    status = status_of(rejection)
     if status == 401:
         headers["WWW-Authenticate"] = 'Bearer realm="emias"'
-    body = orjson.dumps({"error": error_object(refusal)})
+    body = orjson.dumps({"error": error_object(rejection)})
     return web.Response(body=body, status=status, content_type="application/json", headers=headers)
 
 
@@ -114,14 +114,14 @@ def parse_since(text: str) -> int:
     """Parse `updatedSince` into microseconds since the Unix epoch.
 
     Raises:
-        Refusal: INVALID_FIELD if the time is malformed or has no time zone.
+        RequestRejected: INVALID_FIELD if the time is malformed or has no time zone.
     """
     try:
         parsed = datetime.fromisoformat(text)
         if parsed.tzinfo is None:
             raise ValueError("zone")
     except ValueError:
-        raise Refusal(
+        raise RequestRejected(
             Reason.INVALID_FIELD,
             "updatedSince: нужно время с часовым поясом (знак + кодируется как %2B)",
             "updatedSince",

@@ -13,12 +13,12 @@ from aiohttp import web
 
 from medmost_stand.faults.rules import Rule
 
-Answer = Callable[[], Awaitable[web.StreamResponse]]
+ResponseFactory = Callable[[], Awaitable[web.StreamResponse]]
 _HTML = "<!DOCTYPE html><title>Технические работы</title><p>Сервис временно недоступен</p>"
 _RESET_ON_CLOSE = struct.pack("ii", 1, 0)  # SO_LINGER on with no seconds: close sends RST, socket(7)
 
 
-async def status(rule: Rule, _: web.Request, __: Answer) -> web.StreamResponse:
+async def status(rule: Rule, _: web.Request, __: ResponseFactory) -> web.StreamResponse:
     """Nothing is done; `code` and `retry_after` are answered."""
     code, wait = rule.given["code"], rule.given["retry_after"]
     headers = {} if wait is None else {"Retry-After": str(wait)}
@@ -26,23 +26,23 @@ async def status(rule: Rule, _: web.Request, __: Answer) -> web.StreamResponse:
     return web.Response(status=code, body=body, content_type="application/json", headers=headers)
 
 
-async def html_200(_: Rule, __: web.Request, ___: Answer) -> web.StreamResponse:
+async def html_200(_: Rule, __: web.Request, ___: ResponseFactory) -> web.StreamResponse:
     """Nothing is done; a page of maintenance stands where JSON should."""
     return web.Response(text=_HTML, content_type="text/html")
 
 
-async def request_lost(_: Rule, request: web.Request, __: Answer) -> web.StreamResponse:
+async def request_lost(_: Rule, request: web.Request, __: ResponseFactory) -> web.StreamResponse:
     """Nothing is done, the connection ends."""
     return _drop(request)
 
 
-async def answer_lost(_: Rule, request: web.Request, answer: Answer) -> web.StreamResponse:
+async def answer_lost(_: Rule, request: web.Request, answer: ResponseFactory) -> web.StreamResponse:
     """All is done, then the connection ends."""
     await answer()
     return _drop(request)
 
 
-async def truncated(_: Rule, request: web.Request, answer: Answer) -> web.StreamResponse:
+async def truncated(_: Rule, request: web.Request, answer: ResponseFactory) -> web.StreamResponse:
     """All is done; half of the answer leaves and the connection is closed in good order."""
     response = await answer()
     half = await _half(request, response)
@@ -51,7 +51,7 @@ async def truncated(_: Rule, request: web.Request, answer: Answer) -> web.Stream
     return half or response
 
 
-async def reset(_: Rule, request: web.Request, answer: Answer) -> web.StreamResponse:
+async def reset(_: Rule, request: web.Request, answer: ResponseFactory) -> web.StreamResponse:
     """All is done; half of the answer leaves and the connection is reset (TCP RST)."""
     response = await answer()
     half = await _half(request, response)
@@ -63,7 +63,7 @@ async def reset(_: Rule, request: web.Request, answer: Answer) -> web.StreamResp
     return half or response
 
 
-async def slow_drip(rule: Rule, request: web.Request, answer: Answer) -> web.StreamResponse:
+async def slow_drip(rule: Rule, request: web.Request, answer: ResponseFactory) -> web.StreamResponse:
     """All is done; the answer leaves `bytes` at a time with `ms` between them."""
     response = await answer()
     whole = _bytes(response)

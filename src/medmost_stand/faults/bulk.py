@@ -8,7 +8,7 @@ from medmost_stand.call import Call
 from medmost_stand.dialect import Body
 from medmost_stand.faults.rules import Rule
 from medmost_stand.faults.twists import OPERATIONS, Reply, Twist
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 
 
@@ -43,7 +43,7 @@ class BulkPartial(Twist):
         dialect = self.system.dialect
         status: int = self.rule.given["code"]
         error = dialect.refusal_body(
-            Refusal(Reason.UNAVAILABLE, "Операция не выполнена, повторите", status=status)
+            RequestRejected(Reason.UNAVAILABLE, "Операция не выполнена, повторите", status=status)
         )
         for place in self._left:
             rows.insert(place, {"status": status, "error": error.get("error", error)})

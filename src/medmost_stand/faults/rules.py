@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any
 
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 WHERE = ("method", "path", "collection")
 HOW_OFTEN = ("share", "count", "seed")
@@ -106,6 +106,6 @@ def _given(row: dict[str, Any], effect: str, name: str, parameter: Parameter) ->
     return value
 
 
-def wrong(text: str, field_name: str = "rules") -> Refusal:
+def wrong(text: str, field_name: str = "rules") -> RequestRejected:
     """A rule that cannot be understood."""
-    return Refusal(Reason.BAD_REQUEST, text, field_name, status=400)
+    return RequestRejected(Reason.BAD_REQUEST, text, field_name, status=400)

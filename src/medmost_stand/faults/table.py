@@ -12,7 +12,7 @@ from medmost_stand.faults import answers, bulk, fields, lists, versions
 from medmost_stand.faults.rules import Parameter, Rule, parse_rule, wrong
 from medmost_stand.faults.twists import Twist
 
-AnswerEffect = Callable[[Rule, web.Request, answers.Answer], Awaitable[web.StreamResponse]]
+AnswerEffect = Callable[[Rule, web.Request, answers.ResponseFactory], Awaitable[web.StreamResponse]]
 
 
 def _number(least: float, most: float, default: Any, *, whole: bool = True) -> Parameter:

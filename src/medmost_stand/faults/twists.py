@@ -36,7 +36,7 @@ class Reply:
         return next((self.doc[name] for name in ROWS if isinstance(self.doc.get(name), list)), None)
 
     def records(self) -> Iterator[Body]:
-        """Every record shown, to be changed in place; no records of a refusal."""
+        """Every record shown, to be changed in place; no records of a rejection."""
         if self.status >= 400:
             return
         rows = self.rows

@@ -15,7 +15,7 @@ from medmost_stand.call import Call
 from medmost_stand.effects import Actor
 from medmost_stand.gosuslugi.exchange import GosuslugiExchange, version_of
 from medmost_stand.gosuslugi.wire import error_object, status_of
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 
 MAX_BATCH_SIZE = 100
@@ -40,10 +40,12 @@ class GosuslugiBatch:
         if not isinstance(operations, list) or not all(
             isinstance(operation, dict) for operation in operations
         ):
-            raise Refusal(Reason.BAD_REQUEST, "Поле «operations»: нужен список операций", "operations")
+            raise RequestRejected(
+                Reason.BAD_REQUEST, "Поле «operations»: нужен список операций", "operations"
+            )
         if len(operations) > MAX_BATCH_SIZE:
             text = f"В пакете не больше {MAX_BATCH_SIZE} операций"
-            raise Refusal(Reason.BAD_REQUEST, text, "operations")
+            raise RequestRejected(Reason.BAD_REQUEST, text, "operations")
         results = [self._run_operation(call, operation) for operation in operations]
         await self._system.storage.committed()
         return json_response(b'{"results":[' + b",".join(results) + b"]}")
@@ -51,8 +53,8 @@ class GosuslugiBatch:
     def _run_operation(self, call: Call, operation: dict[str, Any]) -> bytes:
         try:
             status, record = self._apply(call, operation)
-        except Refusal as refusal:
-            return orjson.dumps({"status": status_of(refusal), "error": error_object(refusal)})
+        except RequestRejected as rejection:
+            return orjson.dumps({"status": status_of(rejection), "error": error_object(rejection)})
         return b'{"status":%d,"record":%b}' % (status, record)
 
     def _apply(self, call: Call, operation: dict[str, Any]) -> tuple[int, bytes]:
@@ -66,11 +68,13 @@ class GosuslugiBatch:
         if method == "DELETE":
             return 200, serialize(self._system.delete(call.collection, record_id, expected, actor))
         if not isinstance(body, dict):
-            raise Refusal(Reason.BAD_REQUEST, "Поле «record»: нужен объект", "record")
+            raise RequestRejected(Reason.BAD_REQUEST, "Поле «record»: нужен объект", "record")
         if method == "POST":
             return 201, self._exchange.create_idempotent(call.collection, body, actor).body
         if method != "PUT":
-            raise Refusal(Reason.BAD_REQUEST, "Поле «method»: GET, POST, PUT или DELETE", "method")
+            raise RequestRejected(Reason.BAD_REQUEST, "Поле «method»: GET, POST, PUT или DELETE", "method")
         if expected is None:
-            raise Refusal(Reason.VERSION_REQUIRED, "Поле «редакция»: нужна редакция записи", "редакция")
+            raise RequestRejected(
+                Reason.VERSION_REQUIRED, "Поле «редакция»: нужна редакция записи", "редакция"
+            )
         return 200, serialize(self._system.replace(call.collection, record_id, body, expected, actor))

@@ -8,7 +8,7 @@ from datetime import datetime
 
 from medmost_stand.clock import MOSCOW
 from medmost_stand.dialect import Body
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 
 DAYS = ("понедельник", "вторник", "среда", "четверг", "пятница", "суббота", "воскресенье")
@@ -67,13 +67,13 @@ class Booking:
         """Return a clinic's schedule.
 
         Raises:
-            Refusal: NOT_FOUND if the schedule does not exist or does not allow self-booking.
+            RequestRejected: NOT_FOUND if the schedule does not exist or does not allow self-booking.
         """
         for record in self._system.shelves["schedules"].equal({"Расписание": number, "OID организации": oid}):
             body = record.fields()
             if body.get("Самозапись", "Да") == "Да":
                 return body
-        raise Refusal(Reason.NOT_FOUND, "К этому врачу через портал не записывают", status=404)
+        raise RequestRejected(Reason.NOT_FOUND, "К этому врачу через портал не записывают", status=404)
 
     def days(self, number: str) -> list[tuple[str, list[tuple[str, str]]]]:
         """Return a schedule's free slots by day label, each as `(HH:MM, the slot's start value)`."""
@@ -86,11 +86,11 @@ class Booking:
         """Build the visit record for a submitted booking form.
 
         Raises:
-            Refusal: SLOT_TAKEN if the slot is no longer free on the portal.
+            RequestRejected: SLOT_TAKEN if the slot is no longer free on the portal.
         """
         slot = next((slot for _, slot in self.free(schedule["Расписание"]) if slot["Начало"] == starts), None)
         if slot is None:
-            raise Refusal(Reason.SLOT_TAKEN, "Это время уже занято: выберите другое")
+            raise RequestRejected(Reason.SLOT_TAKEN, "Это время уже занято: выберите другое")
         body = {
             "Номер полиса": policy_number,
             "OID организации": schedule["OID организации"],

@@ -28,7 +28,7 @@ from medmost_stand.gosuslugi.exchange import GosuslugiExchange
 from medmost_stand.gosuslugi.fer.cabinet import HubCabinet
 from medmost_stand.gosuslugi.fer.methods import HubMethods, Methods
 from medmost_stand.gosuslugi.fer.service import FerService
-from medmost_stand.gosuslugi.fer.troubles import HubTroubles
+from medmost_stand.gosuslugi.fer.troubles import HubFaultInjector
 from medmost_stand.gosuslugi.ferzl import InsuranceRegister
 from medmost_stand.gosuslugi.official_rules import OfficialRules
 from medmost_stand.gosuslugi.order_access import is_department_order
@@ -102,7 +102,7 @@ def build_gosuslugi(
     subscriptions = SubscriptionCalls(core.subscriptions, core.storage, core.clock, "content")
     register = DocumentRegister(core.storage, core.clock, core.faults, document_rules)
     requests = RequestCalls(core.system, exchange, orders)
-    troubles = HubTroubles()
+    troubles = HubFaultInjector()
     if hub:
         cabinet: Cabinet = HubCabinet(state, desk, register, screens, console_url, troubles)
     else:

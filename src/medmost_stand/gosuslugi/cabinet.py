@@ -20,7 +20,7 @@ from medmost_stand.gosuslugi.booking import Booking, doctor_of
 from medmost_stand.gosuslugi.health import health_of, orders_of, policies_of
 from medmost_stand.gosuslugi.remd import DocumentRegister
 from medmost_stand.gosuslugi.vaccine_certificates import certificate_of
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.screens import Form, Screens, moved
 from medmost_stand.world.acts import CANCEL_REASONS
 from medmost_stand.world.orders import SERVICES
@@ -125,8 +125,8 @@ class Cabinet:
                 citizen["policy_number"], schedule, fields.get("starts", ""), fields.get("comment", "")
             )
             await self._write("POST", "visits", None, visit)
-        except Refusal as refusal:
-            return self._render_slots(call, 409, refusal.text, fields.get("comment", ""))
+        except RequestRejected as rejection:
+            return self._render_slots(call, 409, rejection.text, fields.get("comment", ""))
         text = (
             f"Вы записаны: {visit['Начало приёма']}, {visit['Врач']}, "
             f"{self._booking.clinic(visit['OID организации'])}"
@@ -157,7 +157,7 @@ class Cabinet:
         citizen, services = self._current_citizen(call), dict(SERVICES)
         code = fields.get("service", "")
         if code not in services:
-            raise Refusal(Reason.INVALID_FIELD, "Выберите услугу из списка")
+            raise RequestRejected(Reason.INVALID_FIELD, "Выберите услугу из списка")
         order = {"serviceCode": code, "serviceName": services[code], "policyNumber": citizen["policy_number"]}
         if fields.get("comment"):
             order["comment"] = fields["comment"][:500]
@@ -168,7 +168,7 @@ class Cabinet:
         """Withdraw one of the citizen's orders if its status allows that."""
         own_orders = orders_of(self._state.system, self._current_citizen(call)["policy_number"])
         if call.id not in {str(order["id"]) for order in own_orders}:
-            raise Refusal(Reason.NOT_FOUND, "Такого заявления у вас нет")
+            raise RequestRejected(Reason.NOT_FOUND, "Такого заявления у вас нет")
         await self._write("PUT", "requests", call.id, {"cancel": True})
         return self._screens.done(call, f"{HOME}/orders", "Заявление отозвано")
 
@@ -186,12 +186,12 @@ class Cabinet:
         record = self._state.system.shelves[collection].records.get(call.id)
         body = {} if record is None or record.deleted else record.fields()
         if body.get("Номер полиса") != self._current_citizen(call)["policy_number"]:
-            raise Refusal(Reason.NOT_FOUND, "Такой записи у вас нет")
+            raise RequestRejected(Reason.NOT_FOUND, "Такой записи у вас нет")
         return body
 
     def _current_citizen(self, call: Call) -> dict[str, Any]:
         citizen = self._state.population.by_login(call.client)
         if citizen is None:
-            raise Refusal(Reason.NOT_ALLOWED, "Учётная запись не найдена")
+            raise RequestRejected(Reason.NOT_ALLOWED, "Учётная запись не найдена")
         self._state.played.add(citizen["policy_number"])
         return citizen

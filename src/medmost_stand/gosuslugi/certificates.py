@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.storage import Storage
 
 OGRN_OID = x509.ObjectIdentifier("1.2.643.100.1")  # приказ ФСБ от 27.12.2011 № 795
@@ -33,7 +33,8 @@ def validate_certificate(pem: str, ogrn: str) -> str:
     """Validate a certificate and return it as normalized PEM.
 
     Raises:
-        Refusal: INVALID_FIELD if it is malformed, belongs to another organization, is not valid yet or has
+        RequestRejected: INVALID_FIELD if it is malformed, belongs to another organization, is not valid yet
+        or has
             expired.
     """
     try:
@@ -68,7 +69,7 @@ class CertificateAuthority:
         """Issue a PEM certificate for a PKCS #10 request.
 
         Raises:
-            Refusal: INVALID_FIELD if the request is invalid.
+            RequestRejected: INVALID_FIELD if the request is invalid.
         """
         try:
             request = x509.load_pem_x509_csr(pem.strip().encode())
@@ -182,8 +183,8 @@ def _check_ogrn(subject: x509.Name, ogrn: str, field: str) -> None:
         raise _invalid_field(field, "ОГРН в нём не совпадает с ОГРН организации")
 
 
-def _invalid_field(field: str, text: str) -> Refusal:
-    return Refusal(Reason.INVALID_FIELD, f"Поле «{field}»: {text}", field)
+def _invalid_field(field: str, text: str) -> RequestRejected:
+    return RequestRejected(Reason.INVALID_FIELD, f"Поле «{field}»: {text}", field)
 
 
 async def _openssl(directory: Path, command: str, *arguments: str) -> bool:

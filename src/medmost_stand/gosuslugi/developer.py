@@ -17,7 +17,7 @@ from medmost_stand.end import EndState
 from medmost_stand.gosuslugi.certificates import CertificateAuthority, validate_certificate
 from medmost_stand.gosuslugi.developer_api import registration_of
 from medmost_stand.gosuslugi.partners import Partners
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.screens import Form, Screens
 
 HOME = "/developer"
@@ -91,8 +91,8 @@ class DeveloperPage:
                 fields = await self._screens.form(call)
                 result = await action(call, fields)
                 await self._state.system.storage.committed()
-            except Refusal as refusal:
-                return self._render(call, 422, problem=refusal.text, values=fields)
+            except RequestRejected as rejection:
+                return self._render(call, 422, problem=rejection.text, values=fields)
             return self._render(call, made=result)
 
         return self._screens.form_route(path, handle, summary)
@@ -101,7 +101,7 @@ class DeveloperPage:
         citizen = self._state.population.by_login(call.client)
         if citizen is None or not citizen["trusted"]:
             text = "Организацию представляет только подтверждённая учётная запись"
-            raise Refusal(Reason.NOT_ALLOWED, text, status=403)
+            raise RequestRejected(Reason.NOT_ALLOWED, text, status=403)
         return citizen
 
     def _render(self, call: Call, status: int = 200, **values: Any) -> web.Response:

@@ -18,7 +18,7 @@ from medmost_stand.call import Call
 from medmost_stand.dialect import Body
 from medmost_stand.gosuslugi.forms import VISIT
 from medmost_stand.gosuslugi.services import CATALOG
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 
 _NOT_FOUND = {"error": {"code": 7, "message": "Entity not found"}, "fieldErrors": [], "total": 0, "items": []}
@@ -60,7 +60,7 @@ class Dictionaries:
         # One known client sends 0 to mean "not specified".
         page, size = query.get("pageNum") or 1, query.get("pageSize") or 1000
         if not _is_integer(page) or not _is_integer(size) or page < 1 or size < 1:
-            raise Refusal(Reason.BAD_REQUEST, "pageNum и pageSize: нужны числа от 1", "pageNum")
+            raise RequestRejected(Reason.BAD_REQUEST, "pageNum и pageSize: нужны числа от 1", "pageNum")
         all_items = self._items(call.request.match_info["code"])
         if all_items is None:
             return json_response(orjson.dumps(_NOT_FOUND))
@@ -106,7 +106,7 @@ def _filter_tree(items: list[Body], query: Body) -> list[Body]:
     if mode is None and parent is None:
         return items
     if mode is not None and mode not in _FILTERS:
-        raise Refusal(Reason.BAD_REQUEST, f"treeFiltering: {' или '.join(_FILTERS)}", "treeFiltering")
+        raise RequestRejected(Reason.BAD_REQUEST, f"treeFiltering: {' или '.join(_FILTERS)}", "treeFiltering")
     values = {item["value"] for item in items}
     nodes = [
         item | {"parentValue": item["parentValue"] if item["parentValue"] in values else None}

@@ -12,7 +12,7 @@ from medmost_stand.call import Call
 from medmost_stand.end import EndState
 from medmost_stand.gosuslugi.cabinet import HOME
 from medmost_stand.gosuslugi.esia.portal import MNEMONIC, PortalLogin
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
+from medmost_stand.gosuslugi.esia.refusals import EsiaError
 from medmost_stand.screens import Form, Screens, moved
 from medmost_stand.sessions import own_path
 
@@ -54,8 +54,8 @@ class PortalAuth:
             return self._render_failure(call, "Вход начат в другом окне или слишком давно: войдите ещё раз")
         try:
             oid = await self._portal.finish(call.request.query)
-        except EsiaRefusal as refusal:
-            return self._render_failure(call, f"{refusal.info.russian} ({refusal.code})")
+        except EsiaError as rejection:
+            return self._render_failure(call, f"{rejection.info.russian} ({rejection.code})")
         citizen = self._state.population.by_oid(oid)
         if citizen is None:
             return self._render_failure(call, "Учётная запись не найдена")

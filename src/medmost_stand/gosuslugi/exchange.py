@@ -15,10 +15,10 @@ from medmost_stand.call import Call
 from medmost_stand.dialect import Body
 from medmost_stand.effects import Actor
 from medmost_stand.gosuslugi.wire import format_timestamp, parse_since
-from medmost_stand.idempotency import Answer, fingerprint
+from medmost_stand.idempotency import StoredResponse, fingerprint
 from medmost_stand.record import Record
 from medmost_stand.records import found_by_key
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 
 MAX_PAGE_SIZE = 500
@@ -28,13 +28,13 @@ def version_of(header: str | None) -> int | None:
     """Parse the version («редакция») in an `If-Match` header such as `"17"`. Return None for no header.
 
     Raises:
-        Refusal: BAD_REQUEST if the header is malformed.
+        RequestRejected: BAD_REQUEST if the header is malformed.
     """
     if header is None:
         return None
     text = header.strip().strip('"')
     if not text.isascii() or not text.isdigit():
-        raise Refusal(
+        raise RequestRejected(
             Reason.BAD_REQUEST, 'If-Match: нужна редакция записи в кавычках, например "17"', "If-Match"
         )
     return int(text)
@@ -49,12 +49,12 @@ def parse_integer(text: str | None, default: int, minimum: int, maximum: int, na
     """Parse an integer query parameter.
 
     Raises:
-        Refusal: BAD_REQUEST if the value is not an integer or is out of range.
+        RequestRejected: BAD_REQUEST if the value is not an integer or is out of range.
     """
     if text is None:
         return default
     if not text.isascii() or not text.isdigit() or not minimum <= int(text) <= maximum:
-        raise Refusal(Reason.BAD_REQUEST, f"{name}: нужно число от {minimum} до {maximum}", name)
+        raise RequestRejected(Reason.BAD_REQUEST, f"{name}: нужно число от {minimum} до {maximum}", name)
     return int(text)
 
 
@@ -116,7 +116,7 @@ class GosuslugiExchange:
         await self._system.storage.committed()
         return json_response(response.body, response.status, response.headers)
 
-    def create_idempotent(self, collection: str, body: Body, actor: Actor) -> Answer:
+    def create_idempotent(self, collection: str, body: Body, actor: Actor) -> StoredResponse:
         """Create a record and return the response. A repeated request ID returns the cached response."""
         path = f"/api/exchange/v1/{collection}"
         request_hash = fingerprint("POST", path, body)
@@ -126,7 +126,7 @@ class GosuslugiExchange:
             return cached
         record = self._system.create(collection, body, actor)
         headers = {"Location": f"{path}/{record.id}", "ETag": f'"{record.version}"'}
-        response = Answer(201, headers, self._system.dialect.listed(record))
+        response = StoredResponse(201, headers, self._system.dialect.listed(record))
         if actor.key:
             idempotency.remember(actor.client, actor.key, request_hash, response)
         return response
@@ -136,7 +136,7 @@ class GosuslugiExchange:
         body = await call.json()
         expected = version_of(call.request.headers.get("If-Match"))
         if expected is None:
-            raise Refusal(Reason.VERSION_REQUIRED, "Нужен заголовок If-Match с редакцией записи")
+            raise RequestRejected(Reason.VERSION_REQUIRED, "Нужен заголовок If-Match с редакцией записи")
         record = self._system.replace(call.collection, call.id, body, expected, actor_of(call))
         await self._system.storage.committed()
         return self.record_response(record)

@@ -23,7 +23,7 @@ from markupsafe import escape
 
 from medmost_stand.api import Route, json_response
 from medmost_stand.call import Call
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 
 ADDRESS = "/api/t-foms/integration/ws/wsdl/mpiPersonInfoServiceWs"
@@ -52,7 +52,7 @@ class InsuranceRegister:
                 "ФЕРЗЛ: полис и прикрепление, SOAP",
                 "open",
                 answers=responses,
-                answer_type="text/xml",
+                response_type="text/xml",
             ),
             Route("GET", "/stand/ferzl", self.shown, "О ком спрашивали ФЕРЗЛ", "loopback"),
             Route(
@@ -79,7 +79,7 @@ class InsuranceRegister:
             text = (
                 f"Нужны policies (у каждого номера {', '.join(sorted(_OVERRIDE_KEYS))}) и later от 0 до 100"
             )
-            raise Refusal(Reason.BAD_REQUEST, text, "policies", status=400)
+            raise RequestRejected(Reason.BAD_REQUEST, text, "policies", status=400)
         self._overrides, self._deferred_count = policies, later
         return await self.shown(call)
 

@@ -19,7 +19,7 @@ from medmost_stand.gosuslugi.partners import InformationSystem, Partners
 from medmost_stand.gosuslugi.services import DEPARTMENT, Service, service_of
 from medmost_stand.limits import CallLimit
 from medmost_stand.record import Record
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.tokens import Claims, Tokens, bearer
 
 CONSENT = "APIPGU"
@@ -44,7 +44,8 @@ class OrderAccess:
         """Authenticate a request and return the client ID.
 
         Raises:
-            Refusal: The token is invalid, the rate limit is exceeded, the system has no access, or the user
+            RequestRejected: The token is invalid, the rate limit is exceeded, the system has no access, or
+            the user
                 has not consented.
         """
         claims = self._tokens.claims(bearer(request.headers.get("Authorization")))
@@ -62,7 +63,7 @@ class OrderAccess:
         """Count a request against a system's rate limits.
 
         Raises:
-            Refusal: `limitation_exception`, with `Retry-After`, if a limit is exceeded.
+            RequestRejected: `limitation_exception`, with `Retry-After`, if a limit is exceeded.
         """
         limit = self._minute_limits.setdefault(client, CallLimit(self._settings.calls_a_minute, self._clock))
         limit.calls_a_minute = self._settings.calls_a_minute
@@ -85,7 +86,7 @@ class OrderAccess:
         """Return the service that an order is for.
 
         Raises:
-            Refusal: The service is unknown, or is not available to this applicant or system.
+            RequestRejected: The service is unknown, or is not available to this applicant or system.
         """
         code = str(meta["serviceCode"])
         service = service_of(code)
@@ -104,7 +105,7 @@ class OrderAccess:
         """Count an application against the limit per user and service.
 
         Raises:
-            Refusal: `limitation_exception` if the limit is exceeded.
+            RequestRejected: `limitation_exception` if the limit is exceeded.
         """
         window = int(self._clock.seconds() // _TEN_MINUTES)
         if self._applications[0] != window:
@@ -125,15 +126,15 @@ def can_view(claims: Claims, record: Record) -> bool:
 
 
 def check_can_view(claims: Claims, record: Record) -> None:
-    """Raise `Refusal`: NOT_FOUND for a deleted order, or `order_access` if the token has no access to it."""
+    """Reject a deleted order with NOT_FOUND, and a token without access to it with `order_access`."""
     if record.deleted:
-        raise Refusal(Reason.NOT_FOUND, "Заявление удалено")
+        raise RequestRejected(Reason.NOT_FOUND, "Заявление удалено")
     if not can_view(claims, record):
         raise order_error("order_access")
 
 
 def check_applicant(claims: Claims, record: Record) -> None:
-    """Raise `Refusal` (`order_access`) unless the token's user or system created the order."""
+    """Raise `RequestRejected` (`order_access`) unless the token's user or system created the order."""
     check_can_view(claims, record)
     order = record.fields()["order"]
     if claims.subject is None and order.get("sourceSystem") != claims.client:

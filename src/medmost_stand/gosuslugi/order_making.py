@@ -17,7 +17,7 @@ from medmost_stand.gosuslugi.order_rules import Orders, order_time
 from medmost_stand.gosuslugi.order_settings import order_error
 from medmost_stand.gosuslugi.services import Service
 from medmost_stand.record import Record
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 from medmost_stand.tokens import Claims
 from medmost_stand.worlds import Population
@@ -37,7 +37,7 @@ def parse_meta(body: Body) -> Body:
     PascalCase keys are also accepted, because the specification uses both styles.
 
     Raises:
-        Refusal: `bad_request` if a field is missing or invalid.
+        RequestRejected: `bad_request` if a field is missing or invalid.
     """
     meta = {name[:1].lower() + name[1:]: value for name, value in body.items()}
     if not isinstance(meta.get("region"), str) or not _OKATO.fullmatch(meta["region"]):
@@ -128,4 +128,4 @@ class OrderFactory:
     def _check_policy(self, number: object) -> None:
         if not isinstance(number, str) or not self._system.shelves["policies"].named(number):
             text = "Поле «policyNumber»: такого полиса в системе нет"
-            raise Refusal(Reason.UNKNOWN_REFERENCE, text, "policyNumber")
+            raise RequestRejected(Reason.UNKNOWN_REFERENCE, text, "policyNumber")

@@ -103,7 +103,7 @@ class PushCalls:
         """Store a chunk. Return the complete archive after the last chunk, and None before that.
 
         Raises:
-            Refusal: `bad_request` if the chunk is out of order, too small or too late.
+            RequestRejected: `bad_request` if the chunk is out of order, too small or too late.
         """
         now = self._clock.seconds()
         upload = self._uploads.get(order_id)
@@ -153,7 +153,7 @@ class PushCalls:
 
 
 async def _parse_form(request: web.Request) -> _Form:
-    """Parse the multipart body, or raise `Refusal` (`bad_request`)."""
+    """Parse the multipart body, or raise `RequestRejected` (`bad_request`)."""
     if not request.content_type.startswith("multipart/"):
         raise order_error("bad_request", "Нужно тело multipart/form-data с частями meta и file")
     parts: dict[str, bytes] = {}

@@ -13,7 +13,7 @@ from medmost_stand.effects import Actor
 from medmost_stand.gosuslugi.services import DEPARTMENT, DEPARTMENT_NAME
 from medmost_stand.gosuslugi.wire import policy_of
 from medmost_stand.record import Record
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 
 FINAL = frozenset({3, 4, 5, 22, 24})  # Terminal statuses.
@@ -39,7 +39,7 @@ def parse_time(value: object) -> datetime:
     """Parse the time of a status row: Moscow time as `DD.MM.YYYY HH:MM[:SS]`, or ISO 8601 with an offset.
 
     Raises:
-        Refusal: INVALID_FIELD if the value has any other format.
+        RequestRejected: INVALID_FIELD if the value has any other format.
     """
     try:
         match = _RUSSIAN_TIME.fullmatch(value) if isinstance(value, str) else None
@@ -51,7 +51,7 @@ def parse_time(value: object) -> datetime:
             raise ValueError("zone")
     except ValueError:
         text = "Поле «at»: нужно московское время ДД.ММ.ГГГГ ЧЧ:ММ или ISO со смещением"
-        raise Refusal(Reason.INVALID_FIELD, text, "at") from None
+        raise RequestRejected(Reason.INVALID_FIELD, text, "at") from None
     return timestamp
 
 
@@ -123,7 +123,7 @@ class Orders:
         """Append a status row on behalf of the department. A repeated `originRowId` has no effect."""
         record = self._system.get("requests", record_id)
         if record.deleted:
-            raise Refusal(Reason.GONE, "Заявление удалено")
+            raise RequestRejected(Reason.GONE, "Заявление удалено")
         status_id, title, origin = _parse_status(body)
         order = record.fields()["order"]
         rows: list[Body] = order.setdefault("statuses", [])
@@ -131,7 +131,7 @@ class Orders:
             return record
         if expected is not None and expected != record.version:
             text = f"Заявление изменилось: сейчас редакция {record.version}, в запросе {expected}"
-            raise Refusal(Reason.VERSION_MISMATCH, text, headers={"ETag": f'"{record.version}"'})
+            raise RequestRejected(Reason.VERSION_MISMATCH, text, headers={"ETag": f'"{record.version}"'})
         row = _row(order["id"], _next_row_id(order["id"], rows), status_id, title, parse_time(body.get("at")))
         row |= {"comment": body.get("comment") or "", "sender": body.get("sender") or DEPARTMENT_NAME}
         if origin is not None:
@@ -145,7 +145,7 @@ class Orders:
         record = self._system.get("requests", record_id)
         order = record.fields()["order"]
         if record.deleted or not order["currentStatusHistory"].get("cancelAllowed"):
-            raise Refusal(Reason.CANCEL_NOT_ALLOWED, "Отмена заявления в текущем статусе невозможна")
+            raise RequestRejected(Reason.CANCEL_NOT_ALLOWED, "Отмена заявления в текущем статусе невозможна")
         status, title = _CANCELED
         rows = order["statuses"]
         rows.append(_row(order["id"], _next_row_id(order["id"], rows), status, title, self._clock.now()))
@@ -169,10 +169,12 @@ class Orders:
     def _check_submission(self, body: Body) -> None:
         number = body.get("policyNumber")
         if not body.get("serviceCode"):
-            raise Refusal(Reason.INVALID_FIELD, "Не заполнено обязательное поле «serviceCode»", "serviceCode")
+            raise RequestRejected(
+                Reason.INVALID_FIELD, "Не заполнено обязательное поле «serviceCode»", "serviceCode"
+            )
         if not isinstance(number, str) or not self._system.shelves["policies"].named(number):
             text = "Поле «policyNumber»: такого полиса в системе нет"
-            raise Refusal(Reason.UNKNOWN_REFERENCE, text, "policyNumber")
+            raise RequestRejected(Reason.UNKNOWN_REFERENCE, text, "policyNumber")
 
     def next_id(self) -> int:
         """Return the next unused order ID."""
@@ -185,9 +187,9 @@ class Orders:
 def _parse_status(body: Body) -> tuple[int, str, str | None]:
     status_id, title, origin = body.get("statusId"), body.get("title"), body.get("originRowId")
     if isinstance(status_id, bool) or not isinstance(status_id, int) or not 0 <= status_id < 1000:
-        raise Refusal(Reason.INVALID_FIELD, "Поле «statusId»: нужен номер статуса", "statusId")
+        raise RequestRejected(Reason.INVALID_FIELD, "Поле «statusId»: нужен номер статуса", "statusId")
     if not isinstance(title, str) or not title.strip():
-        raise Refusal(Reason.INVALID_FIELD, "Не заполнено обязательное поле «title»", "title")
+        raise RequestRejected(Reason.INVALID_FIELD, "Не заполнено обязательное поле «title»", "title")
     return status_id, title, None if origin is None else str(origin)
 
 

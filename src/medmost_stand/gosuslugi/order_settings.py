@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 # The HTTP status and message for each code. The specification lists no statuses, so they are assumed.
 CODES: dict[str, tuple[int, str]] = {
@@ -66,7 +66,7 @@ class OrderSettings:
     trouble_count: int = 0
 
     def raise_injected_error(self) -> None:
-        """Raise the configured `Refusal`, if any, and decrement `trouble_count`."""
+        """Raise the configured `RequestRejected`, if any, and decrement `trouble_count`."""
         if self.trouble is not None and self.trouble_count > 0:
             self.trouble_count -= 1
             raise order_error(self.trouble)
@@ -75,7 +75,7 @@ class OrderSettings:
         """Apply the settings in `body`.
 
         Raises:
-            Refusal: BAD_REQUEST if a name or value is invalid. No setting is changed in that case.
+            RequestRejected: BAD_REQUEST if a name or value is invalid. No setting is changed in that case.
         """
         minimums = {"calls_a_minute": 1, "per_service": 1, "chunk_least": 1, "trouble_count": 0}
         for name, value in body.items():
@@ -91,19 +91,21 @@ class OrderSettings:
                 "trouble": value is None or (isinstance(value, str) and value in CODES),
             }
             if name not in valid:
-                raise Refusal(Reason.BAD_REQUEST, f"Есть переключатели: {', '.join(sorted(valid))}", name)
+                raise RequestRejected(
+                    Reason.BAD_REQUEST, f"Есть переключатели: {', '.join(sorted(valid))}", name
+                )
             if not valid[name]:
-                raise Refusal(Reason.BAD_REQUEST, f"Переключатель «{name}»: неверное значение", name)
+                raise RequestRejected(Reason.BAD_REQUEST, f"Переключатель «{name}»: неверное значение", name)
         for name, value in body.items():
             setattr(self, name, value)
         if "trouble" in body and "trouble_count" not in body:
             self.trouble_count = 1
 
 
-def order_error(code: str, text: str | None = None, field: str | None = None) -> Refusal:
+def order_error(code: str, text: str | None = None, field: str | None = None) -> RequestRejected:
     """Return the error for one of `CODES`, with its documented message unless `text` overrides it."""
     status, default_message = CODES[code]
     headers = {"Retry-After": "60"} if status == 429 else None
-    return Refusal(
+    return RequestRejected(
         Reason.NOT_ALLOWED, text or default_message, field, status=status, headers=headers, code=code
     )

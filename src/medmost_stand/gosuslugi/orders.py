@@ -21,7 +21,7 @@ from medmost_stand.gosuslugi.order_making import OrderFactory, parse_meta
 from medmost_stand.gosuslugi.order_rules import Orders
 from medmost_stand.gosuslugi.order_settings import OrderSettings, order_error
 from medmost_stand.record import Record
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 from medmost_stand.tokens import Claims
 
@@ -78,9 +78,9 @@ class OrderCalls:
         check_applicant(self._access.claims(call), self._system.get("requests", call.id))
         try:
             self._orders.cancel(call.id, Actor(call.client))
-        except Refusal as refusal:
-            if refusal.reason is Reason.CANCEL_NOT_ALLOWED:
-                raise Refusal(refusal.reason, refusal.text, status=405) from None
+        except RequestRejected as rejection:
+            if rejection.reason is Reason.CANCEL_NOT_ALLOWED:
+                raise RequestRejected(rejection.reason, rejection.text, status=405) from None
             raise
         await self._system.storage.committed()
         return web.Response(status=200)
@@ -94,7 +94,9 @@ class OrderCalls:
         if not all(
             order_id.isascii() and order_id.isdigit() and len(order_id) < 19 for order_id in order_ids
         ):
-            raise Refusal(Reason.BAD_REQUEST, "orderIds: нужны номера заявлений через запятую", "orderIds")
+            raise RequestRejected(
+                Reason.BAD_REQUEST, "orderIds: нужны номера заявлений через запятую", "orderIds"
+            )
         return _page(call, [self._status(claims, order_id) for order_id in order_ids])
 
     async def updated_after(self, call: Call) -> web.Response:
@@ -137,7 +139,7 @@ class OrderCalls:
                 ids = {str(row["id"]) for row in record.fields()["order"]["statuses"]}
                 if object_id in ids:
                     return record
-        raise Refusal(Reason.NOT_FOUND, "Такого заявления нет")
+        raise RequestRejected(Reason.NOT_FOUND, "Такого заявления нет")
 
     def _status(self, claims: Claims, order_id: str) -> _StatusRow:
         record = self._system.shelves["requests"].records.get(order_id)
@@ -176,7 +178,7 @@ def _moscow_time(text: str) -> str:
         return timestamp.astimezone(MOSCOW).replace(tzinfo=None).isoformat(timespec="milliseconds")
     except (ValueError, OverflowError):
         message = "updatedAfter: нужно московское время ГГГГ-ММ-ДДTЧЧ:ММ:СС.ССС"
-        raise Refusal(Reason.BAD_REQUEST, message, "updatedAfter") from None
+        raise RequestRejected(Reason.BAD_REQUEST, message, "updatedAfter") from None
 
 
 def _status_of(record: Record) -> dict[str, object]:
@@ -194,7 +196,7 @@ def _page(call: Call, rows: list[_StatusRow]) -> web.Response:
     if not all(number.isascii() and number.isdigit() and len(number) < 10 for number in numbers) or not int(
         numbers[1]
     ):
-        raise Refusal(Reason.BAD_REQUEST, "pageNum и pageSize: нужны числа", "pageNum")
+        raise RequestRejected(Reason.BAD_REQUEST, "pageNum и pageSize: нужны числа", "pageNum")
     page, size = int(numbers[0]), int(numbers[1])
     content = rows[page * size : (page + 1) * size]
     return json_response(orjson.dumps({"count": len(content), "totalCount": len(rows), "content": content}))

@@ -16,8 +16,8 @@ from urllib.parse import urlsplit
 import orjson
 
 from medmost_stand.dialect import Body
-from medmost_stand.refusal import Reason, Refusal
 from medmost_stand.register import Organization, Secret, digest, named, organization_of
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.storage import Storage
 
 Algorithm = Literal["RS256", "GOST3410_2012_256"]
@@ -147,18 +147,19 @@ class Partners:
         """Register or update the account's organization.
 
         Raises:
-            Refusal: A field is invalid, the OGRN is registered to another account, or the OGRN would change
+            RequestRejected: A field is invalid, the OGRN is registered to another account, or the OGRN would
+            change
                 while the organization has systems.
         """
         updated, current = organization_of(body, owner), self.organization(owner)
         other = self._organizations.get(updated.ogrn)
         if other is not None and other.owner != owner:
-            raise Refusal(
+            raise RequestRejected(
                 Reason.DUPLICATE, "Организация с этим ОГРН зарегистрирована другим пользователем", "ogrn"
             )
         if current is not None and current.ogrn != updated.ogrn and self.systems(owner):
             text = "ОГРН не меняется, пока у организации есть информационные системы"
-            raise Refusal(Reason.DUPLICATE, text, "ogrn")
+            raise RequestRejected(Reason.DUPLICATE, text, "ogrn")
         if current is not None:
             del self._organizations[current.ogrn]
         self._organizations[updated.ogrn] = updated
@@ -170,10 +171,10 @@ class Partners:
         organization = self.require_organization(owner)
         if not _MNEMONIC.fullmatch(mnemonic):
             text = "Мнемоника системы: от 3 до 64 заглавных латинских букв, цифр и знаков _"
-            raise Refusal(Reason.INVALID_FIELD, text, "mnemonic")
+            raise RequestRejected(Reason.INVALID_FIELD, text, "mnemonic")
         existing = self._systems.get(mnemonic)
         if existing is not None and (existing.ogrn != organization.ogrn or mnemonic in self._builtin):
-            raise Refusal(
+            raise RequestRejected(
                 Reason.DUPLICATE, "Система с такой мнемоникой уже есть у другой организации", "mnemonic"
             )
         base = existing or InformationSystem(mnemonic, mnemonic, organization.ogrn, "")
@@ -198,7 +199,7 @@ class Partners:
         """Create an API key (a UUID). Return its stored form and the plaintext, which is not retained."""
         system = self.require_system(owner, mnemonic)
         if len(system.keys) >= MAX_KEYS:
-            raise Refusal(
+            raise RequestRejected(
                 Reason.DUPLICATE, f"У системы уже {MAX_KEYS} ключей: отзовите один из них", "api_keys"
             )
         plain = str(uuid.uuid4())
@@ -207,30 +208,32 @@ class Partners:
         return key, plain
 
     def drop_key(self, owner: str, mnemonic: str, key_id: str) -> InformationSystem:
-        """Revoke an API key, or raise `Refusal` (NOT_FOUND)."""
+        """Revoke an API key, or raise `RequestRejected` (NOT_FOUND)."""
         system = self.require_system(owner, mnemonic)
         remaining = tuple(key for key in system.keys if key.id != key_id)
         if len(remaining) == len(system.keys):
-            raise Refusal(Reason.NOT_FOUND, "Такого ключа нет", status=404)
+            raise RequestRejected(Reason.NOT_FOUND, "Такого ключа нет", status=404)
         self._put(replace(system, keys=remaining))
         return self._systems[mnemonic]
 
     def require_system(self, owner: str, mnemonic: str) -> InformationSystem:
-        """Return a system of the account's organization, or raise `Refusal` (NOT_FOUND)."""
+        """Return a system of the account's organization, or raise `RequestRejected` (NOT_FOUND)."""
         system = next(
             (candidate for candidate in self.systems(owner) if candidate.mnemonic == mnemonic), None
         )
         if system is None:
-            raise Refusal(
+            raise RequestRejected(
                 Reason.NOT_FOUND, "У вашей организации нет системы с такой мнемоникой", "mnemonic", status=404
             )
         return system
 
     def require_organization(self, owner: str) -> Organization:
-        """Return the account's organization, or raise `Refusal` (NOT_FOUND) if none is registered."""
+        """Return the account's organization, or raise `RequestRejected` (NOT_FOUND) if none is registered."""
         organization = self.organization(owner)
         if organization is None:
-            raise Refusal(Reason.NOT_FOUND, "Сначала зарегистрируйте организацию", "organization", status=404)
+            raise RequestRejected(
+                Reason.NOT_FOUND, "Сначала зарегистрируйте организацию", "organization", status=404
+            )
         return organization
 
     def _put(self, system: InformationSystem) -> None:
@@ -259,7 +262,7 @@ def _parse_redirect_uris(value: object) -> tuple[str, ...]:
         parts = urlsplit(uri)
         if parts.scheme not in ("http", "https") or not parts.netloc or parts.fragment:
             text = "Поле «redirect_uris»: нужны адреса http:// или https:// без #"
-            raise Refusal(Reason.INVALID_FIELD, text, "redirect_uris")
+            raise RequestRejected(Reason.INVALID_FIELD, text, "redirect_uris")
     return uris
 
 
@@ -271,5 +274,7 @@ def _parse_string_list(value: object, field: str = "scopes") -> tuple[str, ...]:
         or len(items) > 50
         or not all(isinstance(item, str) and 0 < len(item) < 500 for item in items)
     ):
-        raise Refusal(Reason.INVALID_FIELD, f"Поле «{field}»: нужен список строк, не больше 50", field)
+        raise RequestRejected(
+            Reason.INVALID_FIELD, f"Поле «{field}»: нужен список строк, не больше 50", field
+        )
     return tuple(dict.fromkeys(items))

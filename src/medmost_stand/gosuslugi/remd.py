@@ -31,16 +31,16 @@ ADDRESS = "/emdr"
 SERVICE = "http://egisz.rosminzdrav.ru/iehr/emdr/service/"
 CALLBACK = "http://egisz.rosminzdrav.ru/iehr/emdr/callback/"
 SOAP = "http://www.w3.org/2003/05/soap-envelope"
-PAUSES = (0.2, 1.0, 5.0, 30.0)
+CALLBACK_DELAYS_SECONDS = (0.2, 1.0, 5.0, 30.0)
 """The delay before each attempt to send a callback, in seconds."""
-LONGEST_CALL = 10.0
+CALLBACK_TIMEOUT_SECONDS = 10.0
 """The timeout of one callback attempt, in seconds."""
 _FILE_KIND = "document"
 _SNILS_OID = "1.2.643.100.3"
 
 
 @dataclass(frozen=True, slots=True)
-class Registered:
+class RegisteredDocument:
     """A registered document and its parsed file."""
 
     number: str
@@ -124,7 +124,7 @@ class DocumentRegister:
                 summary,
                 "open",
                 answers=responses,
-                answer_type="application/soap+xml",
+                response_type="application/soap+xml",
             )
         ]
 
@@ -135,9 +135,9 @@ class DocumentRegister:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    def of_patient(self, policy_number: str) -> list[Registered]:
+    def of_patient(self, policy_number: str) -> list[RegisteredDocument]:
         """Return the latest version of each of a patient's documents, newest first."""
-        latest: dict[str, Registered] = {}
+        latest: dict[str, RegisteredDocument] = {}
         rows = self._storage.read(
             "SELECT name, body FROM file WHERE owner = ? AND kind = ?", (policy_number, _FILE_KIND)
         )
@@ -147,7 +147,7 @@ class DocumentRegister:
             latest[document.set] = document
         return sorted(latest.values(), key=lambda document: document.at, reverse=True)
 
-    def shown_to(self, policy_number: str) -> list[Registered]:
+    def shown_to(self, policy_number: str) -> list[RegisteredDocument]:
         """Return the patient's documents in the editions that the portal shows to citizens."""
         return [item for item in self.of_patient(policy_number) if is_shown(item.number.partition(".")[0])]
 
@@ -179,7 +179,7 @@ class DocumentRegister:
                 self._tasks.add(task)
                 task.add_done_callback(self._tasks.discard)
                 if "document-early" in rules:
-                    await asyncio.wait({task}, timeout=LONGEST_CALL)
+                    await asyncio.wait({task}, timeout=CALLBACK_TIMEOUT_SECONDS)
         return _soap_response(
             f'<e:registerDocumentResponse xmlns:e="{SERVICE}">{content}</e:registerDocumentResponse>'
         )
@@ -282,7 +282,7 @@ class DocumentRegister:
         card_name = tuple(_text(card, f"patient/{name}") for name in ("surname", "name", "patrName"))
         if card_name != (*_person_name(root, "recordTarget/patientRole/patient/name"), "")[:3]:
             return "PATIENT_MPI_MISMATCH", "Пациент в карточке и в документе назван по-разному"
-        document = Registered("", "", root)
+        document = RegisteredDocument("", "", root)
         versions = [
             item.version for item in self.of_patient(_text(card, "patient/enp")) if item.set == document.set
         ]
@@ -322,9 +322,9 @@ async def _send_callback(address: str, body: str, source: str = "") -> etree._El
     """
     headers = {"Content-Type": "application/soap+xml; charset=utf-8"}
     connector = aiohttp.TCPConnector(local_addr=(source, 0) if source else None)
-    timeout = aiohttp.ClientTimeout(total=LONGEST_CALL)
+    timeout = aiohttp.ClientTimeout(total=CALLBACK_TIMEOUT_SECONDS)
     async with aiohttp.ClientSession(connector=connector, timeout=timeout) as session:
-        for delay in PAUSES[:1] if source else PAUSES:
+        for delay in CALLBACK_DELAYS_SECONDS[:1] if source else CALLBACK_DELAYS_SECONDS:
             await asyncio.sleep(delay)
             with contextlib.suppress(aiohttp.ClientError, TimeoutError, OSError, ValueError):
                 async with session.post(address, data=_envelope(body), headers=headers) as response:
@@ -344,9 +344,9 @@ def _is_within(at: datetime, since: str, until: str) -> bool:
     )
 
 
-def _document_from_row(name: str, file: bytes) -> Registered:
+def _document_from_row(name: str, file: bytes) -> RegisteredDocument:
     number, *at, uid = name.split("/")
-    return Registered(
+    return RegisteredDocument(
         number, uid, _parse_xml(file), datetime.fromtimestamp(int(at[0]), MOSCOW) if at else None
     )
 

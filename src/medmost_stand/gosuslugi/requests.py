@@ -14,7 +14,7 @@ from medmost_stand.gosuslugi.order_access import is_department_order
 from medmost_stand.gosuslugi.order_rules import Orders
 from medmost_stand.gosuslugi.services import DEPARTMENT
 from medmost_stand.record import Record
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.system import System
 
 
@@ -72,9 +72,9 @@ class RequestCalls:
 
 
 def check_department_order(record: Record) -> None:
-    """Raise `Refusal`: NOT_ALLOWED for another department's order, or NOT_FOUND for a draft."""
+    """Raise `RequestRejected`: NOT_ALLOWED for another department's order, or NOT_FOUND for a draft."""
     if is_department_order(record):
         return
     if record.fields()["order"].get("stateOrgCode", DEPARTMENT) == DEPARTMENT:
-        raise Refusal(Reason.NOT_FOUND, "Такого заявления нет")
-    raise Refusal(Reason.NOT_ALLOWED, "У пользователя нет прав для работы с текущим заявлением")
+        raise RequestRejected(Reason.NOT_FOUND, "Такого заявления нет")
+    raise RequestRejected(Reason.NOT_ALLOWED, "У пользователя нет прав для работы с текущим заявлением")

@@ -24,7 +24,7 @@ from medmost_stand.call import Call
 from medmost_stand.clock import Clock
 from medmost_stand.effects import Actor
 from medmost_stand.gosuslugi.order_rules import Orders
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.storage import Storage
 from medmost_stand.world.orders import TITLES
 
@@ -55,7 +55,7 @@ class MessageExchange:
                 "СМЭВ 3: SendRequest, GetResponse, Ack",
                 "open",
                 answers=responses,
-                answer_type="text/xml",
+                response_type="text/xml",
             ),
             Route("GET", "/stand/smev3", self.shown, "Какие события приняты", "loopback"),
             Route(
@@ -75,7 +75,7 @@ class MessageExchange:
         count = body.get("count", 1)
         if body.keys() - _FAULT_KEYS or not isinstance(count, int) or count < 1:
             text = f"Можно: {', '.join(sorted(_FAULT_KEYS))}; count — целое число от 1"
-            raise Refusal(Reason.BAD_REQUEST, text, status=400)
+            raise RequestRejected(Reason.BAD_REQUEST, text, status=400)
         self._faults = body | {"count": count}
         return await self.shown(call)
 
@@ -148,8 +148,8 @@ class MessageExchange:
             self._orders.add_status(
                 _text(event, "orderId"), row | {"comment": _text(event, "eventComment")}, None, self._actor
             )
-        except Refusal as refusal:
-            return "1", refusal.text
+        except RequestRejected as rejection:
+            return "1", rejection.text
         await self._storage.committed()
         return "0", ""
 

@@ -18,7 +18,7 @@ from aiohttp import web
 from medmost_stand.api import Parameter, Route, json_response
 from medmost_stand.call import Call
 from medmost_stand.dialect import Body
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.screens import HTML, MISSING, PAGE, Screens
 from medmost_stand.system import System
 
@@ -100,7 +100,7 @@ class VaccineCertificates:
                 "open",
                 parameters=check,
                 answers=PAGE | MISSING,
-                answer_type=HTML,
+                response_type=HTML,
             ),
         ]
 
@@ -187,7 +187,7 @@ class VaccineCertificates:
                     {"Номер полиса": vaccination["Номер полиса"]}
                 )
                 return Certificate(vaccination, policies[0].fields() if policies else {})
-        raise Refusal(Reason.NO_SUCH_ADDRESS, "Такого сертификата нет")
+        raise RequestRejected(Reason.NO_SUCH_ADDRESS, "Такого сертификата нет")
 
 
 def _json(body: Body) -> web.Response:

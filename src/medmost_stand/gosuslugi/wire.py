@@ -13,7 +13,7 @@ from medmost_stand.clock import MOSCOW, moment
 from medmost_stand.dialect import Body, Dialect
 from medmost_stand.gosuslugi.forms import FORMS, VISIT
 from medmost_stand.record import Record, joined
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
 CODES: dict[Reason, tuple[int, str]] = {
     Reason.BAD_REQUEST: (400, "bad_request"),
@@ -92,45 +92,45 @@ class GosuslugiDialect(Dialect):
             return joined(self.listed(record)[:-1], record.body)
         return self.listed(record)
 
-    def refusal_status(self, refusal: Refusal) -> int:
-        return status_of(refusal)
+    def refusal_status(self, rejection: RequestRejected) -> int:
+        return status_of(rejection)
 
-    def refusal_body(self, refusal: Refusal) -> Body:
-        return error_object(refusal)
+    def refusal_body(self, rejection: RequestRejected) -> Body:
+        return error_object(rejection)
 
     def new_id(self) -> str:
         return str(uuid.uuid4())
 
 
-def status_of(refusal: Refusal) -> int:
+def status_of(rejection: RequestRejected) -> int:
     """Return the HTTP status for an error. 204 means that the record does not exist."""
-    return refusal.status or CODES[refusal.reason][0]
+    return rejection.status or CODES[rejection.reason][0]
 
 
-def error_object(refusal: Refusal) -> dict[str, object]:
+def error_object(rejection: RequestRejected) -> dict[str, object]:
     """Return the portal's error body: a code and a Russian message that names the field."""
-    return {"code": refusal.code or CODES[refusal.reason][1], "message": refusal.text}
+    return {"code": rejection.code or CODES[rejection.reason][1], "message": rejection.text}
 
 
-def error_response(refusal: Refusal) -> web.Response:
+def error_response(rejection: RequestRejected) -> web.Response:
     """Build the portal's HTTP response for an error."""
-    status = status_of(refusal)
+    status = status_of(rejection)
     if status == 204:
         return web.Response(status=204)
-    body = orjson.dumps(error_object(refusal))
-    headers = refusal.headers
+    body = orjson.dumps(error_object(rejection))
+    headers = rejection.headers
     return web.Response(body=body, status=status, content_type="application/json", headers=headers)
 
 
 def parse_since(text: str) -> int:
-    """Convert `changedAfter` from Moscow time to Unix microseconds, or raise `Refusal` (BAD_REQUEST)."""
+    """Convert `changedAfter` from Moscow time to Unix microseconds, or reject it with BAD_REQUEST."""
     for time_format in ("%d.%m.%Y %H:%M:%S", "%d.%m.%Y %H:%M"):
         try:
             timestamp = datetime.strptime(text, time_format).replace(tzinfo=MOSCOW)
         except ValueError:
             continue
         return int(timestamp.timestamp()) * 1_000_000
-    raise Refusal(
+    raise RequestRejected(
         Reason.BAD_REQUEST, "changedAfter: нужно московское время ДД.ММ.ГГГГ ЧЧ:ММ:СС", "changedAfter"
     )
 

@@ -35,7 +35,7 @@ class Desk(Protocol):
 
 
 @dataclass(slots=True, frozen=True)
-class Act:
+class UserAction:
     """One request by a simulated user."""
 
     method: str

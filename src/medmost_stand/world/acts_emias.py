@@ -11,14 +11,14 @@ from __future__ import annotations
 from datetime import date, datetime, time, timedelta
 
 from medmost_stand.world import care, orders, people, wire
-from medmost_stand.world.acts import CANCEL_REASONS, RECENT_DAYS, Act, Scene
+from medmost_stand.world.acts import CANCEL_REASONS, RECENT_DAYS, Scene, UserAction
 from medmost_stand.world.clinics import HORIZON_DAYS, Desk
 from medmost_stand.world.identifiers import opaque_id
 from medmost_stand.world.model import MOSCOW, Body
 from medmost_stand.world.spelling import iso_time
 
 
-def book(scene: Scene) -> Act | None:
+def book(scene: Scene) -> UserAction | None:
     """Book a free slot for a patient, as the front desk or a doctor."""
     slot, patient = scene.sample("slots", status="FREE"), _patient(scene)
     if slot is None or patient is None or _parse_time(slot[1]["startTime"]) <= scene.now:
@@ -39,18 +39,18 @@ def book(scene: Scene) -> Act | None:
         "status": "BOOKED",
         "source": "DOCTOR" if scene.rng.random() < 0.2 else "REGISTRY",
     }
-    return Act("POST", "visits", None, visit)
+    return UserAction("POST", "visits", None, visit)
 
 
-def cancel(scene: Scene) -> Act | None:
+def cancel(scene: Scene) -> UserAction | None:
     """Cancel an upcoming visit."""
     if (match := _upcoming_visit(scene)) is None:
         return None
     change = {"status": "CANCELLED", "cancelReason": scene.rng.choice(CANCEL_REASONS)}
-    return Act("PUT", "visits", match[0], match[1] | change)
+    return UserAction("PUT", "visits", match[0], match[1] | change)
 
 
-def move(scene: Scene) -> Act | None:
+def move(scene: Scene) -> UserAction | None:
     """Move an upcoming visit to another free slot of the same doctor."""
     match = _upcoming_visit(scene)
     if match is None or not match[1].get("scheduleId"):
@@ -61,10 +61,10 @@ def move(scene: Scene) -> Act | None:
         return None
     slot = scene.rng.choice(free)
     change = {name: slot[name] for name in ("scheduleId", "startTime", "endTime")}
-    return Act("MOVE", "visits", match[0], change)
+    return UserAction("MOVE", "visits", match[0], change)
 
 
-def record_attendance(scene: Scene) -> Act | None:
+def record_attendance(scene: Scene) -> UserAction | None:
     """Update a recent visit to record that the patient arrived, was seen or did not attend."""
     for _ in range(40):
         match = scene.desk.sample("visits")
@@ -74,28 +74,30 @@ def record_attendance(scene: Scene) -> Act | None:
         if not timedelta(0) < elapsed < timedelta(days=RECENT_DAYS):
             continue
         if match[1]["status"] == "ARRIVED":
-            return Act("PUT", "visits", match[0], match[1] | {"status": "FULFILLED"})
+            return UserAction("PUT", "visits", match[0], match[1] | {"status": "FULFILLED"})
         if match[1]["status"] == "BOOKED":
             status = scene.rng.choices(("ARRIVED", "FULFILLED", "NOSHOW"), (5, 3, 1))[0]
-            return Act("PUT", "visits", match[0], match[1] | {"status": status})
+            return UserAction("PUT", "visits", match[0], match[1] | {"status": status})
     return None
 
 
-def change_room(scene: Scene) -> Act | None:
+def change_room(scene: Scene) -> UserAction | None:
     """Change the room of a schedule or of a single visit."""
     room = f"{scene.rng.randrange(1, 6)}{scene.rng.randrange(1, 30):02d}"
     if scene.rng.random() < 0.5:
         match = _upcoming_visit(scene)
-        return None if match is None else Act("PUT", "visits", match[0], match[1] | {"roomNumber": room})
+        return (
+            None if match is None else UserAction("PUT", "visits", match[0], match[1] | {"roomNumber": room})
+        )
     slot = scene.sample("slots", status="FREE")
     schedules = scene.desk.find("schedules", scheduleId=slot[1]["scheduleId"]) if slot else []
     if not schedules:
         return None
     record_id, schedule = schedules[0]
-    return Act("PUT", "schedules", record_id, schedule | {"room": schedule["room"] | {"number": room}})
+    return UserAction("PUT", "schedules", record_id, schedule | {"room": schedule["room"] | {"number": room}})
 
 
-def enter_result(scene: Scene) -> Act | None:
+def enter_result(scene: Scene) -> UserAction | None:
     """Issue a laboratory or diagnostic result with its observations."""
     patient, schedule = _patient(scene), _schedule(scene)
     if patient is None or schedule is None:
@@ -105,10 +107,10 @@ def enter_result(scene: Scene) -> Act | None:
     taken_at = issued_at - timedelta(minutes=scene.rng.randrange(60, 3000))
     number = patient["policyNumber"]
     record = care.result(scene.rng, document_id, number, _desk(schedule), taken_at, issued_at)
-    return Act("POST", "results", None, wire.results_emias(record))
+    return UserAction("POST", "results", None, wire.results_emias(record))
 
 
-def vaccinate(scene: Scene) -> Act | None:
+def vaccinate(scene: Scene) -> UserAction | None:
     """Record a vaccination for today, unless the patient already has the same one today."""
     patient, schedule = _patient(scene), _schedule(scene)
     if patient is None or schedule is None:
@@ -117,10 +119,10 @@ def vaccinate(scene: Scene) -> Act | None:
     record = care.vaccination(scene.rng, patient["policyNumber"], birth_date, _desk(schedule), today, 0)
     body = wire.vaccinations_emias(record)
     key = {name: body[name] for name in ("policyNumber", "infectionName", "dateVaccination", "doseNumber")}
-    return None if scene.desk.find("vaccinations", **key) else Act("POST", "vaccinations", None, body)
+    return None if scene.desk.find("vaccinations", **key) else UserAction("POST", "vaccinations", None, body)
 
 
-def process_request(scene: Scene) -> Act | None:
+def process_request(scene: Scene) -> UserAction | None:
     """Add one status to a request: received, completed, rejected or returned for correction."""
     match = scene.sample("requests", final=False)
     if match is None:
@@ -140,10 +142,10 @@ def process_request(scene: Scene) -> Act | None:
         "statusAt": row["at"],
         "final": row["statusId"] in orders.FINAL,
     }
-    return Act("PUT", "requests", match[0], body | change)
+    return UserAction("PUT", "requests", match[0], body | change)
 
 
-def change_policy(scene: Scene) -> Act | None:
+def change_policy(scene: Scene) -> UserAction | None:
     """Change a policy's insurer or assigned clinic."""
     match = scene.sample("policies", status="ACTIVE")
     if match is None or not match[1].get("phone"):
@@ -152,14 +154,14 @@ def change_policy(scene: Scene) -> Act | None:
     if scene.rng.random() < 0.5:
         others = [insurer for insurer in people.INSURERS if insurer[0] != body["insurer"]["code"]]
         code, name = scene.rng.choice(others)
-        return Act("PUT", "policies", match[0], body | {"insurer": {"code": code, "name": name}})
+        return UserAction("PUT", "policies", match[0], body | {"insurer": {"code": code, "name": name}})
     schedule = _schedule(scene)
     if schedule is None or schedule["lpuOid"] == body["attachment"]["lpuOid"]:
         return None
-    return Act("PUT", "policies", match[0], body | {"attachment": {"lpuOid": schedule["lpuOid"]}})
+    return UserAction("PUT", "policies", match[0], body | {"attachment": {"lpuOid": schedule["lpuOid"]}})
 
 
-def open_slot(scene: Scene) -> Act | None:
+def open_slot(scene: Scene) -> UserAction | None:
     """Add a slot after a doctor's last one, or on the next working morning."""
     sample = scene.sample("slots", status="FREE")
     if sample is None:
@@ -184,16 +186,16 @@ def open_slot(scene: Scene) -> Act | None:
         "status": "FREE",
         "receptionType": sample[1]["receptionType"],
     }
-    return Act("POST", "slots", None, slot)
+    return UserAction("POST", "slots", None, slot)
 
 
-def register(scene: Scene) -> Act | None:
+def register(scene: Scene) -> UserAction | None:
     """Register a new policy. Its holder does not get an ESIA account."""
     schedule = _schedule(scene)
     if schedule is None:
         return None
     record = people.registration(scene.rng, schedule["lpuOid"], scene.now.date())
-    return Act("POST", "policies", None, wire.policies_emias(record))
+    return UserAction("POST", "policies", None, wire.policies_emias(record))
 
 
 def _patient(scene: Scene) -> Body | None:

@@ -8,13 +8,13 @@ will reject was not booked by its patient. Foreign slots are closed.
 from __future__ import annotations
 
 from medmost_stand.world import people, wire
-from medmost_stand.world.acts import CANCEL_REASONS, NEW_COMMENTS, Act, Scene, parse_russian_time
+from medmost_stand.world.acts import CANCEL_REASONS, NEW_COMMENTS, Scene, UserAction, parse_russian_time
 from medmost_stand.world.model import Body
 from medmost_stand.world.orders import COMMENTS, SERVICES
 from medmost_stand.world.spelling import russian_phone
 
 
-def book(scene: Scene) -> Act | None:
+def book(scene: Scene) -> UserAction | None:
     """Book a slot that is free on the portal, for a citizen who already has records there."""
     slot = scene.sample("slots", Состояние="Свободно")
     number = _patient(scene)
@@ -39,26 +39,26 @@ def book(scene: Scene) -> Act | None:
     }
     if scene.rng.random() < 0.3:
         visit["Комментарий"] = scene.rng.choice(NEW_COMMENTS)
-    return Act("POST", "visits", None, visit)
+    return UserAction("POST", "visits", None, visit)
 
 
-def cancel(scene: Scene) -> Act | None:
+def cancel(scene: Scene) -> UserAction | None:
     """Cancel an upcoming visit that the citizen booked."""
     if (match := _own_booking(scene)) is None:
         return None
     change = {"Статус записи": "Отменена", "Причина отмены": scene.rng.choice(CANCEL_REASONS)}
-    return Act("PUT", "visits", match[0], match[1] | change)
+    return UserAction("PUT", "visits", match[0], match[1] | change)
 
 
-def comment(scene: Scene) -> Act | None:
+def comment(scene: Scene) -> UserAction | None:
     """Update the comment for the doctor on an upcoming visit."""
     if (match := _own_booking(scene)) is None:
         return None
     comments = [text for text in NEW_COMMENTS if text != match[1].get("Комментарий")]
-    return Act("PUT", "visits", match[0], match[1] | {"Комментарий": scene.rng.choice(comments)})
+    return UserAction("PUT", "visits", match[0], match[1] | {"Комментарий": scene.rng.choice(comments)})
 
 
-def change_contacts(scene: Scene) -> Act | None:
+def change_contacts(scene: Scene) -> UserAction | None:
     """Update the phone number or email address on an active policy."""
     match = scene.sample("policies", Статус="Действует")
     if match is None or not match[1].get("Телефон"):
@@ -67,10 +67,10 @@ def change_contacts(scene: Scene) -> Act | None:
         change = {"Телефон": russian_phone(f"+79{scene.rng.randrange(10**9):09d}")}
     else:
         change = {"Электронная почта": f"moskvich{scene.rng.randrange(10**6)}@post.example"}
-    return Act("PUT", "policies", match[0], match[1] | change)
+    return UserAction("PUT", "policies", match[0], match[1] | change)
 
 
-def submit(scene: Scene) -> Act | None:
+def submit(scene: Scene) -> UserAction | None:
     """Submit an order for a health service."""
     if (number := _patient(scene)) is None:
         return None
@@ -78,16 +78,16 @@ def submit(scene: Scene) -> Act | None:
     order: Body = {"serviceCode": code, "serviceName": name, "policyNumber": number}
     if scene.rng.random() < 0.5:
         order["comment"] = scene.rng.choice(COMMENTS)
-    return Act("POST", "requests", None, order)
+    return UserAction("POST", "requests", None, order)
 
 
-def register(scene: Scene) -> Act | None:
+def register(scene: Scene) -> UserAction | None:
     """Register a new policy. Its holder does not get an ESIA account."""
     sample = scene.sample("policies", Статус="Действует")
     if sample is None or not sample[1].get("Поликлиника прикрепления"):
         return None
     record = people.registration(scene.rng, sample[1]["Поликлиника прикрепления"], scene.now.date())
-    return Act("POST", "policies", None, wire.policies_gosuslugi(record))
+    return UserAction("POST", "policies", None, wire.policies_gosuslugi(record))
 
 
 def _patient(scene: Scene) -> str | None:

@@ -6,8 +6,8 @@ from datetime import date, timedelta
 
 from medmost_stand.world import orders
 from medmost_stand.world.cast import Cast
-from medmost_stand.world.model import Body, Citizen, Part, Record, System, Twin
-from medmost_stand.world.twins import Maker, handful, share
+from medmost_stand.world.entities import Maker, handful, share
+from medmost_stand.world.model import Body, Citizen, Entity, Part, Record, System
 from medmost_stand.world.visits import CANCEL_REASONS, COMMENTS, RECENT_DAYS, VisitScheduler
 
 MIN_PLANTED_AGE_DAYS = 3 * RECENT_DAYS
@@ -31,29 +31,29 @@ class Bookings:
         self.double_booked: list[Record] = []
         """The EMIAS visits whose slots were also booked on Gosuslugi by another patient."""
 
-    def twins(self) -> list[Twin]:
+    def entities(self) -> list[Entity]:
         """Generate about 1.2 visits per person. Visits without a planted difference are in sync."""
         total = round(self.people * 1.2)
-        twins = self._rejected() + self._conflicts() + self._invalid()
-        twins += [self._only_emias(self.cast.patients) for _ in range(share(total, 0.05))]
-        twins += [self._only_emias(self.cast.newcomers) for _ in range(share(total, 0.03))]
-        twins += [self._only_gosuslugi(index) for index in range(max(2, round(total * 0.05)))]
-        twins += [self._differing(index) for index in range(max(2, round(total * 0.09)))]
+        entities = self._rejected() + self._conflicts() + self._invalid()
+        entities += [self._only_emias(self.cast.patients) for _ in range(share(total, 0.05))]
+        entities += [self._only_emias(self.cast.newcomers) for _ in range(share(total, 0.03))]
+        entities += [self._only_gosuslugi(index) for index in range(max(2, round(total * 0.05)))]
+        entities += [self._differing(index) for index in range(max(2, round(total * 0.09)))]
         for _ in range(share(total, 0.17)):
             record = self.registry.any(self.rng.choice(self.cast.unlinked))
-            twins.append(self.maker.only("emias", record, "unlinked"))
-        while len(twins) < total:
+            entities.append(self.maker.only("emias", record, "unlinked"))
+        while len(entities) < total:
             record = self.registry.any(self._patient())
-            twins.append(self.maker.level(record, since=record["starts_at"]))
-        return twins
+            entities.append(self.maker.level(record, since=record["starts_at"]))
+        return entities
 
     def _patient(self) -> Citizen:
         return self.rng.choice(self.cast.patients)
 
-    def _only_emias(self, citizens: list[Citizen]) -> Twin:
+    def _only_emias(self, citizens: list[Citizen]) -> Entity:
         return self.maker.only("emias", self.registry.any(self.rng.choice(citizens)), "one_sided")
 
-    def _only_gosuslugi(self, index: int) -> Twin:
+    def _only_gosuslugi(self, index: int) -> Entity:
         """Generate a Gosuslugi-only visit at a time without a slot, so that syncing it changes no slot."""
         citizen = self._patient()
         if index % 3 == 0:
@@ -64,7 +64,7 @@ class Bookings:
             record = self.registry.off_grid(citizen, "booked")
         return self.maker.only("gosuslugi", {**record, "booked_by": "portal"}, "one_sided")
 
-    def _differing(self, index: int) -> Twin:
+    def _differing(self, index: int) -> Entity:
         """Generate a visit with a newer status or comment in one system, or a newer room in EMIAS."""
         rng, citizen = self.rng, self._patient()
         if index % 2 == 0 and index % 10 != 8:
@@ -84,49 +84,51 @@ class Bookings:
         record = {**stale, "status": "cancelled", "cancel_reason": reason}
         return self.maker.differing("gosuslugi", record, stale)
 
-    def _conflicts(self) -> list[Twin]:
+    def _conflicts(self) -> list[Entity]:
         """Generate conflicts for manual review: attended in EMIAS, but canceled on Gosuslugi."""
-        twins = []
+        entities = []
         for index in range(handful(self.people, 6)):
             citizen = self._patient()
             citizen.planted.append("visit-conflict")
             record = self.registry.past(
                 citizen, ("fulfilled", "arrived")[index % 2], MIN_PLANTED_AGE_DAYS, 200
             )
-            twins.append(self.maker.differing("emias", record, {**record, "status": "cancelled"}, "conflict"))
-        return twins
+            entities.append(
+                self.maker.differing("emias", record, {**record, "status": "cancelled"}, "conflict")
+            )
+        return entities
 
-    def _rejected(self) -> list[Twin]:
+    def _rejected(self) -> list[Entity]:
         """Generate portal bookings for slots that EMIAS has already assigned to another patient.
 
         The other patient is unlinked, so that visit never reaches Gosuslugi. It is marked as booked by a
         doctor, and the portal visit as booked by the front desk («Регистратура»), so that simulated users
         change neither.
         """
-        twins = []
+        entities = []
         for _ in range(handful(self.people, 5)):
             emias_visit = self.registry.on_grid(self.rng.choice(self.cast.unlinked))
             if emias_visit is None:
                 raise ValueError("this world has no free slot left for a rejected visit")
             emias_visit.update(booked_by="doctor", comment=None)
             self.double_booked.append(emias_visit)
-            twins.append(self.maker.only("emias", emias_visit, "unlinked"))
+            entities.append(self.maker.only("emias", emias_visit, "unlinked"))
             citizen = self._patient()
             citizen.planted.append("visit-rejected")
             portal_visit = {**emias_visit, "policy_number": citizen.policy_number, "booked_by": "registry"}
-            twins.append(self.maker.only("gosuslugi", portal_visit, "rejected"))
-        return twins
+            entities.append(self.maker.only("gosuslugi", portal_visit, "rejected"))
+        return entities
 
-    def _invalid(self) -> list[Twin]:
-        twins = []
+    def _invalid(self) -> list[Entity]:
+        entities = []
         for system, overlays in INVALID_VALUES.items():
             for overlay in overlays[: handful(self.people, 2)]:
                 record = self.registry.past(self._patient(), "fulfilled", MIN_PLANTED_AGE_DAYS, 200)
-                twins.append(self.maker.only(system, record, "invalid", overlay))
-        return twins
+                entities.append(self.maker.only(system, record, "invalid", overlay))
+        return entities
 
 
-def requests(maker: Maker, cast: Cast, people: int, part: Part, today: date) -> list[Twin]:
+def requests(maker: Maker, cast: Cast, people: int, part: Part, today: date) -> list[Entity]:
     """Generate about one request per two people. Some have a newer status in EMIAS or are not there yet."""
     rng = maker.rng
     order_ids = iter(
@@ -137,29 +139,29 @@ def requests(maker: Maker, cast: Cast, people: int, part: Part, today: date) -> 
         return orders.request(rng, next(order_ids), rng.choice(citizens), today, answered=answered)
 
     total = max(6, round(people * 0.5))
-    twins = [
+    entities = [
         maker.only("gosuslugi", request(cast.patients, answered=False), "one_sided")
         for _ in range(share(total, 0.1))
     ]
     for _ in range(share(total, 0.1)):
         record = request(cast.patients, answered=True)
-        twins.append(maker.differing("emias", record, {**record, "history": record["history"][:-1]}))
-    twins += [
+        entities.append(maker.differing("emias", record, {**record, "history": record["history"][:-1]}))
+    entities += [
         maker.only("emias", request(cast.unlinked, answered=rng.random() < 0.7), "unlinked")
         for _ in range(share(total, 0.12))
     ]
-    twins += [
+    entities += [
         _invalid_request(maker, request(cast.patients, answered=False), system)
         for system in ("emias", "gosuslugi")
         for _ in range(handful(people, 2))
     ]
-    while len(twins) < total:
+    while len(entities) < total:
         record = request(cast.patients, answered=rng.random() < 0.7)
-        twins.append(maker.level(record, since=record["history"][-1]["at"] + timedelta(minutes=1)))
-    return twins
+        entities.append(maker.level(record, since=record["history"][-1]["at"] + timedelta(minutes=1)))
+    return entities
 
 
-def _invalid_request(maker: Maker, record: Record, system: str) -> Twin:
+def _invalid_request(maker: Maker, record: Record, system: str) -> Entity:
     """Generate an invalid request dated February 31. It is final, so simulated users do not update it."""
     record["history"].append(
         orders.row(3, record["history"][-1]["at"] + timedelta(hours=5), None, orders.DEPARTMENT)

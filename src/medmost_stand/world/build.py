@@ -9,21 +9,21 @@ from typing import Any, Protocol
 
 from medmost_stand.world import bookings, cast, clinics, findings, orders, policies, published, traps, wire
 from medmost_stand.world.dice import Dice
+from medmost_stand.world.entities import Maker, handful, share
 from medmost_stand.world.identifiers import opaque_ids
 from medmost_stand.world.model import (
     PART_SIZE,
     SYSTEMS,
     Body,
     Citizen,
+    Entity,
     Part,
     Record,
     Seed,
     System,
-    Twin,
     World,
 )
 from medmost_stand.world.people import population
-from medmost_stand.world.twins import Maker, handful, share
 from medmost_stand.world.visits import VisitScheduler
 
 MIN_PEOPLE = 10
@@ -52,9 +52,9 @@ class Added(Protocol):
     @property
     def collection(self) -> str: ...
 
-    def twins(
+    def entities(
         self, make: Maker, parts: cast.Cast, desks: list[clinics.Desk], people: int, today: date
-    ) -> list[Twin]: ...
+    ) -> list[Entity]: ...
 
     def speaker(self, system: System) -> Callable[[Record], Body]: ...
 
@@ -118,15 +118,15 @@ def part_world(
 ) -> World:
     """Generate one part with `count` of the world's `people`, independently of all other parts."""
     citizens = population(count, part, today)
-    twins = _twins(citizens, part, today, added, ambiguous=ambiguous)
+    entities = _twins(citizens, part, today, added, ambiguous=ambiguous)
     world = World(citizens, {}, {}, {system: {} for system in SYSTEMS})
     serializers = {name: by_system.__getitem__ for name, by_system in SERIALIZERS.items()} | {
         extra.collection: extra.speaker for extra in added
     }
-    for collection in twins:
+    for collection in entities:
         for system in SYSTEMS:
             seeds, planted = _seeds(
-                twins[collection],
+                entities[collection],
                 system,
                 collection,
                 (people, part.salt),
@@ -140,27 +140,31 @@ def part_world(
 
 def _twins(
     citizens: list[Citizen], part: Part, today: date, added: Sequence[Added], *, ambiguous: bool
-) -> dict[str, list[Twin]]:
+) -> dict[str, list[Entity]]:
     count, seed = len(citizens), part.salt
     makers = MakerFactory(seed, today)
     roles = cast.assign_roles(makers.make("cast").rng, citizens)
     planted_traps = traps.plant(makers.make("traps").rng, citizens, roles, part, today, ambiguous=ambiguous)
     maker = makers.make("organizations")
     organizations = clinics.organizations(maker.rng, max(6, round(count * 0.027)), part)
-    twins = {"organizations": published.organizations(maker, organizations, count, part)}
+    entities = {"organizations": published.organizations(maker, organizations, count, part)}
     maker = makers.make("policies")
-    twins["policies"] = policies.twins(maker.rng, maker, citizens, roles, organizations, today, planted_traps)
-    twins["policies"] += policies.invalid(maker, part, citizens, organizations, today)
+    entities["policies"] = policies.entities(
+        maker.rng, maker, citizens, roles, organizations, today, planted_traps
+    )
+    entities["policies"] += policies.invalid(maker, part, citizens, organizations, today)
     maker = makers.make("schedules")
     schedule_count = max(9, round(count * 0.072))
     desks = clinics.desks(maker.rng, part, schedule_count, organizations, today, 0)
-    branches = [twin.record for twin in twins["organizations"] if twin.mark == "one_sided"] + organizations
+    branches = [
+        entity.record for entity in entities["organizations"] if entity.mark == "one_sided"
+    ] + organizations
     extra = share(schedule_count, 0.11)
     new_desks = clinics.desks(maker.rng, part, extra, branches, today, clinics.EXTRA_SCHEDULE_OFFSET)
     planted_desks = clinics.desks(
         maker.rng, part, 2 * handful(count, 4), organizations, today, 2 * clinics.EXTRA_SCHEDULE_OFFSET
     )
-    twins["schedules"] = published.schedules(maker, desks, new_desks, planted_desks, count)
+    entities["schedules"] = published.schedules(maker, desks, new_desks, planted_desks, count)
     maker = makers.make("slots")
     grid = [slot for desk in desks for slot in clinics.slots(maker.rng, desk, today)]
     free = [slot for slot in grid if slot["status"] == "free"]
@@ -171,25 +175,25 @@ def _twins(
     booking_generator = bookings.Bookings(
         visit_maker, VisitScheduler(visit_maker.rng, desks, free, today), roles, count
     )
-    twins["visits"] = booking_generator.twins()
+    entities["visits"] = booking_generator.entities()
     double_booked = {(visit["schedule_id"], visit["starts_at"]) for visit in booking_generator.double_booked}
     taken = [slot for slot in grid if (slot["schedule_id"], slot["starts_at"]) in double_booked]
     new_desk_slots = [slot for desk in new_desks for slot in clinics.slots(maker.rng, desk, today)]
-    twins["slots"] = published.slots(
+    entities["slots"] = published.slots(
         maker, grid + new_desk_slots, new_slots + new_desk_slots, taken, count, desks[0]
     )
-    twins |= _clinical_records(makers, roles, desks, count)
-    twins["requests"] = bookings.requests(makers.make("requests"), roles, count, part, today)
+    entities |= _clinical_records(makers, roles, desks, count)
+    entities["requests"] = bookings.requests(makers.make("requests"), roles, count, part, today)
     for addition in added:
-        twins[addition.collection] = addition.twins(
+        entities[addition.collection] = addition.entities(
             makers.make(addition.collection), roles, desks, count, today
         )
-    return twins
+    return entities
 
 
 def _clinical_records(
     makers: MakerFactory, roles: cast.Cast, desks: list[clinics.Desk], count: int
-) -> dict[str, list[Twin]]:
+) -> dict[str, list[Entity]]:
     """Generate one result and 1.2 vaccinations per person."""
     maker = makers.make("results")
     patients = _choose_patients(maker.rng, roles, count)
@@ -239,7 +243,7 @@ EMPTY_STRING_FIELDS = {
 
 
 def _seeds(
-    twins: list[Twin],
+    entities: list[Entity],
     system: System,
     collection: str,
     id_salt: tuple[int, int],
@@ -255,35 +259,35 @@ def _seeds(
     empty = dict.fromkeys(EMPTY_STRING_FIELDS.get(collection, ()), "") if system == "gosuslugi" else {}
     is_order = system == "gosuslugi" and collection == "requests"
     seeds = []
-    for index, twin in enumerate(twins):
-        record = twin.at.get(system)
-        if twin.mark != "level":
-            _count(planted, twin, system, here=record is not None)
+    for index, entity in enumerate(entities):
+        record = entity.at.get(system)
+        if entity.mark != "level":
+            _count(planted, entity, system, here=record is not None)
         if record is None:
             continue
         body = serialize(record)
         if empty and index % 4 == 1:
             body = empty | body
         body.update(extra_fields_for(index))
-        if system in twin.overlay:
-            body.update(twin.overlay[system])
+        if system in entity.overlay:
+            body.update(entity.overlay[system])
         record_id = str(record["order_id"]) if is_order else id_for(index)
-        seeds.append(Seed(record_id, body, twin.changed_at[system]))
-        if twin.mark in LISTED_MARKS:
-            planted[twin.mark].append(record_id)
+        seeds.append(Seed(record_id, body, entity.changed_at[system]))
+        if entity.mark in LISTED_MARKS:
+            planted[entity.mark].append(record_id)
     return seeds, planted
 
 
-def _count(planted: dict[str, Any], twin: Twin, system: System, *, here: bool) -> None:
-    if twin.mark == "differing":
+def _count(planted: dict[str, Any], entity: Entity, system: System, *, here: bool) -> None:
+    if entity.mark == "differing":
         planted["differing"] += 1
-        planted["writes"] += twin.ahead not in (system, None)
-    elif twin.mark == "one_sided":
+        planted["writes"] += entity.ahead not in (system, None)
+    elif entity.mark == "one_sided":
         planted["one_sided" if here else "writes"] += 1
-    elif twin.mark == "rejected":
+    elif entity.mark == "rejected":
         planted["one_sided"] += here
         planted["writes"] += here
-    elif twin.mark == "unlinked":
+    elif entity.mark == "unlinked":
         planted["unlinked"] += here
 
 

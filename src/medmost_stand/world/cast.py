@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from random import Random
 
+from medmost_stand.world.entities import handful
 from medmost_stand.world.model import Citizen
-from medmost_stand.world.twins import handful
 
 ONLY_GOSUSLUGI, ONLY_EMIAS, DIFFERING = 0.05, 0.055, 0.085
 

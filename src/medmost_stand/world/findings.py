@@ -9,10 +9,10 @@ from random import Random
 from medmost_stand.world import care, laboratory
 from medmost_stand.world.cast import Cast
 from medmost_stand.world.clinics import Desk
+from medmost_stand.world.entities import Maker, Stale, handful, share
 from medmost_stand.world.identifiers import opaque_id
-from medmost_stand.world.model import Body, Citizen, Record, Twin
+from medmost_stand.world.model import Body, Citizen, Entity, Record
 from medmost_stand.world.spelling import iso_time
-from medmost_stand.world.twins import Maker, Stale, handful, share
 
 INVALID_VALUES: dict[str, tuple[Body, ...]] = {
     "results": ({"status": "DRAFT"}, {"collectedAt": "2026-02-31T10:00:00+03:00"}),
@@ -45,19 +45,19 @@ def stale_vaccination(rng: Random, record: Record) -> Record:
     return {**record, "reaction": "наблюдение не закончено"}
 
 
-def personal(maker: Maker, records: list[Record], cast: Cast, stale: Stale) -> list[Twin]:
-    """Build the twins for results or vaccinations.
+def personal(maker: Maker, records: list[Record], cast: Cast, stale: Stale) -> list[Entity]:
+    """Build the entities for results or vaccinations.
 
     Patients' records are divided into new, changed and synchronized ones. The records of newcomers and
     unlinked people exist only in EMIAS.
     """
     roles = _roles_by_policy(cast)
     patient_records = [record for record in records if roles[record["policy_number"]] == "patients"]
-    twins = maker.one_way(patient_records, stale)
+    entities = maker.one_way(patient_records, stale)
     for record in records:
         if (role := roles[record["policy_number"]]) != "patients":
-            twins.append(maker.only("emias", record, "unlinked" if role == "unlinked" else "one_sided"))
-    return twins
+            entities.append(maker.only("emias", record, "unlinked" if role == "unlinked" else "one_sided"))
+    return entities
 
 
 def _roles_by_policy(cast: Cast) -> dict[str, str]:
@@ -75,7 +75,7 @@ def results(
     desks: list[Desk],
     today: date,
     id_salt: tuple[int, int],
-) -> list[Twin]:
+) -> list[Entity]:
     """Generate one result per entry of `citizens`, plus foreign and invalid ones.
 
     `id_salt` is `(people, seed)`.
@@ -88,26 +88,26 @@ def results(
         issued_at = taken_at + timedelta(days=rng.randrange(0, 4), minutes=rng.randrange(20, 50))
         return care.result(rng, document_id, citizen.policy_number, rng.choice(desks), taken_at, issued_at)
 
-    twins = personal(
+    entities = personal(
         maker, [document(citizen, index) for index, citizen in enumerate(citizens)], cast, stale_result
     )
-    in_sync = [twin for twin in twins if twin.mark == "level"]
-    for twin in in_sync[: share(len(in_sync), 0.01)]:  # The same time, with the offset as `+0300`.
-        twin.overlay["emias"] = {
-            "issuedAt": (iso_time(twin.record["issued_at"]) or "").replace("+03:00", "+0300")
+    in_sync = [entity for entity in entities if entity.mark == "level"]
+    for entity in in_sync[: share(len(in_sync), 0.01)]:  # The same time, with the offset as `+0300`.
+        entity.overlay["emias"] = {
+            "issuedAt": (iso_time(entity.record["issued_at"]) or "").replace("+03:00", "+0300")
         }
     for ordinal in range(handful(people, 4)):
         record = document(rng.choice(cast.patients), len(citizens) + ordinal)
-        twins.append(maker.only("gosuslugi", record, "foreign"))
+        entities.append(maker.only("gosuslugi", record, "foreign"))
     for ordinal, overlay in enumerate(INVALID_VALUES["results"][: handful(people, 2)]):
         record = document(rng.choice(cast.patients), len(citizens) + 100 + ordinal)
-        twins.append(maker.only("emias", record, "invalid", overlay))
-    return twins
+        entities.append(maker.only("emias", record, "invalid", overlay))
+    return entities
 
 
 def vaccinations(
     maker: Maker, citizens: list[Citizen], cast: Cast, desks: list[Desk], today: date, people: int
-) -> list[Twin]:
+) -> list[Entity]:
     """Generate one vaccination per entry of `citizens`, plus foreign and invalid ones, with unique keys."""
     rng = maker.rng
     yesterday = today - timedelta(days=1)
@@ -123,9 +123,9 @@ def vaccinations(
                 taken.add(key)
                 return record
 
-    twins = personal(maker, [vaccination(citizen) for citizen in citizens], cast, stale_vaccination)
+    entities = personal(maker, [vaccination(citizen) for citizen in citizens], cast, stale_vaccination)
     for _ in range(handful(people, 4)):
-        twins.append(maker.only("gosuslugi", vaccination(rng.choice(cast.patients)), "foreign"))
+        entities.append(maker.only("gosuslugi", vaccination(rng.choice(cast.patients)), "foreign"))
     for overlay in INVALID_VALUES["vaccinations"][: handful(people, 2)]:
-        twins.append(maker.only("emias", vaccination(rng.choice(cast.patients)), "invalid", overlay))
-    return twins
+        entities.append(maker.only("emias", vaccination(rng.choice(cast.patients)), "invalid", overlay))
+    return entities

@@ -169,7 +169,7 @@ Mark = Literal[
 
 
 @dataclass(slots=True)
-class Twin:
+class Entity:
     """One entity, with its record in each system that has it.
 
     `overlay` contains wire fields that override the serialized body, such as an invalid date, an unknown

@@ -7,11 +7,11 @@ from random import Random
 
 from medmost_stand.world import people
 from medmost_stand.world.cast import Cast
+from medmost_stand.world.entities import Maker, handful
 from medmost_stand.world.identifiers import snils
-from medmost_stand.world.model import Body, Citizen, Part, Record, System, Twin
+from medmost_stand.world.model import Body, Citizen, Entity, Part, Record, System
 from medmost_stand.world.spelling import domestic_phone
 from medmost_stand.world.traps import Trap, Traps
-from medmost_stand.world.twins import Maker, handful
 
 INVALID_VALUES: dict[System, tuple[Body, ...]] = {
     # The numeric SNILS has lost its leading zeros.
@@ -20,7 +20,7 @@ INVALID_VALUES: dict[System, tuple[Body, ...]] = {
 }
 
 
-def twins(
+def entities(
     rng: Random,
     maker: Maker,
     citizens: list[Citizen],
@@ -28,13 +28,13 @@ def twins(
     clinics: list[Record],
     today: date,
     traps: Traps,
-) -> list[Twin]:
-    """Build one twin per citizen in population order, followed by the twins of any second policies."""
+) -> list[Entity]:
+    """Build one entity per citizen in population order, followed by the entities of any second policies."""
     roles = _roles_by_oid(cast)
     role_counts = {"differing": 0, "conflicts": 0, "level": 0}
     unverified_count = 0
-    primary: list[Twin] = []
-    secondary: list[Twin] = []
+    primary: list[Entity] = []
+    secondary: list[Entity] = []
     for citizen in citizens:
         role = roles.get(citizen.oid, "level")
         if role == "conflicts":  # Simulated users never change policies without a phone number.
@@ -68,25 +68,25 @@ def _roles_by_oid(cast: Cast) -> dict[int, str]:
     return {citizen.oid: name for name in names for citizen in getattr(cast, name)}
 
 
-def _apply_trap(maker: Maker, record: Record, trap: Trap) -> Twin:
+def _apply_trap(maker: Maker, record: Record, trap: Trap) -> Entity:
     record = trap.both(record)
     if trap.on_gosuslugi is not None:
         other = trap.on_gosuslugi(record)
         return maker.differing("emias", record, other, trap.mark)
-    twin = maker.level(record)
+    entity = maker.level(record)
     if trap.overlay is not None:
-        twin.overlay["gosuslugi"] = trap.overlay(record)
-        twin.mark = trap.mark
-    return twin
+        entity.overlay["gosuslugi"] = trap.overlay(record)
+        entity.mark = trap.mark
+    return entity
 
 
-def _close(citizen: Citizen, twin: Twin) -> None:
+def _close(citizen: Citizen, entity: Entity) -> None:
     """Close the policy in both systems, and leave the Gosuslugi phone number in domestic format.
 
     The numbers are equivalent, so the record must not be written again.
     """
-    twin.record["status"] = "closed"
-    twin.overlay["gosuslugi"] = {"Телефон": domestic_phone(twin.record["phone"])}
+    entity.record["status"] = "closed"
+    entity.overlay["gosuslugi"] = {"Телефон": domestic_phone(entity.record["phone"])}
     citizen.planted.append("phone-spelling")
 
 
@@ -103,7 +103,7 @@ def conflicting(record: Record, index: int) -> Record:
     return {**record, **changes[index % len(changes)]}
 
 
-def _differing(rng: Random, maker: Maker, citizen: Citizen, record: Record, index: int) -> Twin:
+def _differing(rng: Random, maker: Maker, citizen: Citizen, record: Record, index: int) -> Entity:
     """Alternate between a newer value in EMIAS (the fields it owns) and on Gosuslugi (phone and email)."""
     if index % 2:
         return maker.differing("emias", record, outdated(rng, record, closable=not citizen.trusted))
@@ -132,10 +132,10 @@ def outdated(rng: Random, record: Record, *, closable: bool) -> Record:
 
 def invalid(
     maker: Maker, part: Part, citizens: list[Citizen], clinics: list[Record], today: date
-) -> list[Twin]:
+) -> list[Entity]:
     """Generate invalid policies in both systems. They have no account and no dependent records."""
     taken = {citizen.policy_number for citizen in citizens}
-    generated: list[Twin] = []
+    generated: list[Entity] = []
     for system, overlays in INVALID_VALUES.items():
         for ordinal in range(min(handful(len(citizens), 3), len(overlays))):
             owner = people.unregistered_person(part, len(generated), today, taken)

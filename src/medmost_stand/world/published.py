@@ -7,8 +7,8 @@ from random import Random
 
 from medmost_stand.world import clinics, places
 from medmost_stand.world.clinics import Desk
-from medmost_stand.world.model import MOSCOW, Body, Part, Record, Twin
-from medmost_stand.world.twins import Maker, handful, share
+from medmost_stand.world.entities import Maker, handful, share
+from medmost_stand.world.model import MOSCOW, Body, Entity, Part, Record
 
 INVALID_VALUES: dict[str, tuple[Body, ...]] = {
     "organizations": ({"deleteDate": "2026-02-31"}, {"latitude": "на севере"}),
@@ -53,53 +53,53 @@ def stale_slot(rng: Random, record: Record) -> Record:
     return {**record, "status": "busy" if record["status"] == "free" else "free"}
 
 
-def organizations(maker: Maker, records: list[Record], people: int, part: Part) -> list[Twin]:
-    """Build the organization twins: in sync, changed, newly opened, closed, foreign and invalid."""
+def organizations(maker: Maker, records: list[Record], people: int, part: Part) -> list[Entity]:
+    """Build the organization entities: in sync, changed, newly opened, closed, foreign and invalid."""
     rng = maker.rng
-    twins = [maker.level(record) for record in records]
+    entities = [maker.level(record) for record in records]
     for index in rng.sample(range(len(records)), share(len(records), 0.085)):
-        twins[index] = maker.differing("emias", records[index], stale_organization(rng, records[index]))
+        entities[index] = maker.differing("emias", records[index], stale_organization(rng, records[index]))
     heads = [record for record in records if record["parent_oid"] is None]
     for ordinal in range(share(len(records), 0.11)):
         branch = clinics.extra_branch(rng, rng.choice(heads), ordinal)
-        twins.append(maker.only("emias", branch, "one_sided"))
+        entities.append(maker.only("emias", branch, "one_sided"))
     closed = {
         **clinics.extra_organization(rng, 90, part),
         "deleted_on": maker.midnight.date() - timedelta(days=200),
     }
-    twins.append(maker.level(closed))
-    twins += [
+    entities.append(maker.level(closed))
+    entities += [
         maker.only("gosuslugi", clinics.extra_organization(rng, ordinal, part), "foreign")
         for ordinal in range(handful(people, 4))
     ]
     for ordinal, overlay in enumerate(INVALID_VALUES["organizations"][: handful(people, 2)]):
-        twins.append(
+        entities.append(
             maker.only("emias", clinics.extra_organization(rng, 50 + ordinal, part), "invalid", overlay)
         )
-    return twins
+    return entities
 
 
 def schedules(
     maker: Maker, desks: list[Desk], new_desks: list[Desk], planted_desks: list[Desk], people: int
-) -> list[Twin]:
-    """Build the schedule twins.
+) -> list[Entity]:
+    """Build the schedule entities.
 
     `new_desks` exist only in EMIAS. `planted_desks` provide the foreign and invalid schedules, which no
     other record refers to.
     """
     rng = maker.rng
-    twins = [maker.level(desk.schedule) for desk in desks]
+    entities = [maker.level(desk.schedule) for desk in desks]
     for index in rng.sample(range(len(desks)), share(len(desks), 0.085)):
         record = desks[index].schedule
-        twins[index] = maker.differing("emias", record, stale_schedule(rng, record))
-    twins += [maker.only("emias", desk.schedule, "one_sided") for desk in new_desks]
+        entities[index] = maker.differing("emias", record, stale_schedule(rng, record))
+    entities += [maker.only("emias", desk.schedule, "one_sided") for desk in new_desks]
     foreign, invalid = handful(people, 4), handful(people, 2)
-    twins += [maker.only("gosuslugi", desk.schedule, "foreign") for desk in planted_desks[:foreign]]
+    entities += [maker.only("gosuslugi", desk.schedule, "foreign") for desk in planted_desks[:foreign]]
     for desk, overlay in zip(
         planted_desks[foreign : foreign + invalid], INVALID_VALUES["schedules"], strict=False
     ):
-        twins.append(maker.only("emias", desk.schedule, "invalid", overlay))
-    return twins
+        entities.append(maker.only("emias", desk.schedule, "invalid", overlay))
+    return entities
 
 
 def slots(
@@ -109,8 +109,8 @@ def slots(
     double_booked: list[Record],
     people: int,
     desk: Desk,
-) -> list[Twin]:
-    """Build the slot twins.
+) -> list[Entity]:
+    """Build the slot entities.
 
     `new_slots` exist only in EMIAS. `double_booked` slots are busy in EMIAS but still free on Gosuslugi,
     where a second patient has booked them (see `bookings.py`). Foreign and invalid slots belong to `desk`.
@@ -118,16 +118,16 @@ def slots(
     rng = maker.rng
     special = {id(record) for record in (*new_slots, *double_booked)}
     ordinary = [record for record in records if id(record) not in special]
-    twins = [maker.level(record) for record in ordinary]
+    entities = [maker.level(record) for record in ordinary]
     for index in rng.sample(range(len(ordinary)), share(len(ordinary), 0.09)):
-        twins[index] = maker.differing("emias", ordinary[index], stale_slot(rng, ordinary[index]))
-    twins += [maker.only("emias", record, "one_sided") for record in new_slots]
-    twins += [maker.differing("emias", record, {**record, "status": "free"}) for record in double_booked]
+        entities[index] = maker.differing("emias", ordinary[index], stale_slot(rng, ordinary[index]))
+    entities += [maker.only("emias", record, "one_sided") for record in new_slots]
+    entities += [maker.differing("emias", record, {**record, "status": "free"}) for record in double_booked]
     for ordinal in range(handful(people, 4)):
-        twins.append(maker.only("gosuslugi", _planted_slot(maker, desk, 30 + ordinal), "foreign"))
+        entities.append(maker.only("gosuslugi", _planted_slot(maker, desk, 30 + ordinal), "foreign"))
     for ordinal, overlay in enumerate(INVALID_VALUES["slots"][: handful(people, 2)]):
-        twins.append(maker.only("emias", _planted_slot(maker, desk, 40 + ordinal), "invalid", overlay))
-    return twins
+        entities.append(maker.only("emias", _planted_slot(maker, desk, 40 + ordinal), "invalid", overlay))
+    return entities
 
 
 def _planted_slot(maker: Maker, desk: Desk, minute: int) -> Record:

@@ -99,7 +99,7 @@ async def test_old_webhook_secret_is_valid_during_grace_period(
     async with office(tmp_path) as here:
         context = here.town.context
         receiver = Receiver(
-            context, here.town.database, here.app.systems[Side.EMIAS], here.app.bell, old_secret
+            context, here.town.database, here.app.systems[Side.EMIAS], here.app.wakeup, old_secret
         )
 
         async def outcome(secret: str) -> str:

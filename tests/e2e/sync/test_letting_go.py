@@ -15,7 +15,7 @@ from e2e.mapping.test_drift_after_writes import let_go, of, shows
 from medmost.domain.record import Side
 from medmost.mapping.drift.classify import Finding
 from medmost.store.history import journal
-from medmost.store.history.journal import Place
+from medmost.store.history.journal import JournalPosition
 from medmost.store.records import deliveries, wakeups
 from medmost.sync.engine.mapping_versions import check_mapping_versions
 from medmost.sync.guards import held_releases
@@ -110,7 +110,7 @@ async def test_each_journal_entry_is_visited_once(tmp_path: Path) -> None:
             for number in range(1, 9):
                 writer, at = "ab"[number % 2], 10.0 + number // 4
                 journal.append(tx, writer, at, {"act": "test", "pairs": {str(number): "level"}}, [])
-            found, position = [], Place(10.0)
+            found, position = [], JournalPosition(10.0)
             while position is not None:
                 some, position = journal.pairs_after(tx, position, 11.5, 2)
                 found.append(some)

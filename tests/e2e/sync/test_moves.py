@@ -97,7 +97,7 @@ async def test_visit_moved_twice_keeps_portal_record_if_last_move_arrives_first(
         env.emias.put("visit", booked | {"startTime": hours[2].isoformat(), "movedFrom": "2"}, "3")
         env.emias.put("visit", booked | ended | {"startTime": hours[1].isoformat()}, "2")
         env.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
-        receiver = Receiver(env.context, env.database, env.emias, env.engine.bell, "whsec_" + "AAAA" * 8)
+        receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, "whsec_" + "AAAA" * 8)
         assert (
             await receiver._ingest("n-1", "visit", {"collection": "visits", "id": "3", "version": 1})
             == "accepted"

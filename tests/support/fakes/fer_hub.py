@@ -151,7 +151,7 @@ def answering(
 ) -> HubCalls:
     """The door of this medmost."""
     directory = Directory(here.context, load_posts())
-    bookings = Bookings(here.context, here.database, directory, here.engine.deliverers[E], here.engine.bell)
+    bookings = Bookings(here.context, here.database, directory, here.engine.deliverers[E], here.engine.wakeup)
     dialect, guesses = ResponseRenderer(Templates(), load_codes()), AttemptThrottle(here.context.clock.now)
     door = FerEndpoint(
         here.context,

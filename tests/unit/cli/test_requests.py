@@ -10,7 +10,7 @@ import pytest
 from medmost.dispatch import OPERATIONS, REQUESTS
 from medmost.domain.errors import Fatal
 from medmost.features.conflicts.schemas import ResolveConflict
-from medmost.operations.base import Act, Request, decode
+from medmost.operations.base import Request, WriteOperation, decode
 from medmost.operations.rights import Right
 
 
@@ -19,7 +19,7 @@ def request_types(base: type[Request[Any]] = Request) -> set[type[Request[Any]]]
 
 
 def test_every_request_has_its_own_handler() -> None:
-    assert request_types() - {Act} == set(OPERATIONS)
+    assert request_types() - {WriteOperation} == set(OPERATIONS)
     assert len(REQUESTS) == len(OPERATIONS) == len(set(OPERATIONS.values())), (
         "two requests share a name or a handler"
     )

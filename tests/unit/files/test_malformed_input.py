@@ -107,7 +107,7 @@ async def test_webhooks(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         ref = here.emias.put("policy", doc)
         await here.settles()
-        receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, secret)
+        receiver = Receiver(here.context, here.database, here.emias, here.engine.wakeup, secret)
         body = json.dumps({"collection": "policies", "id": ref, "version": 7, "record": doc}).encode()
         for number, given in enumerate(inputs(body)):
             at = datetime.now(UTC)

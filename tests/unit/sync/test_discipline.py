@@ -160,7 +160,7 @@ async def test_delivery_needs_manual_retry_after_three_days(tmp_path: Path) -> N
         app: Any = SimpleNamespace(
             context=here.context,
             database=here.database,
-            bell=here.engine.bell,
+            wakeup=here.engine.wakeup,
             engine=SimpleNamespace(running=True),
         )
         await operate(app, "dead.retry", {"ids": [f"{dead[1][0]}.gosuslugi"]})

@@ -12,7 +12,7 @@ import pytest
 from medmost.domain.record import Side
 from medmost.systems.adapter.auth import constant_header
 from medmost.systems.adapter.definition.language import Changed, Login, Record, Version
-from medmost.systems.adapter.paths import place_reader
+from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import RecordForm
 from medmost.systems.error_mapping import seconds_until_reset
 from medmost.systems.http.client import _quote_path
@@ -29,8 +29,8 @@ from medmost.systems.settings import EmiasSettings
     ],
 )
 def test_names_may_contain_dots(place: str, doc: dict[str, Any]) -> None:
-    assert place_reader(place)(doc) == 9
-    assert place_reader(place)({"odata.other": 1}) is None
+    assert path_reader(place)(doc) == 9
+    assert path_reader(place)({"odata.other": 1}) is None
 
 
 @pytest.mark.parametrize(("name", "sent"), [("medmost", b"medmost:key"), ("", b"key:")])

@@ -119,7 +119,7 @@ def _row_index(rows: list[Any], key: Row | tuple[str, int]) -> int:
     matches = (
         index
         for index, row in enumerate(rows)
-        if isinstance(row, dict) and paths.is_called(paths.shown(row, key[1]), key[2])
+        if isinstance(row, dict) and paths.is_called(paths.value_at(row, key[1]), key[2])
     )
     return next(matches, len(rows))
 

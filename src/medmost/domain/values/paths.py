@@ -94,7 +94,7 @@ def pick_deep(node: Any, names: tuple[str, ...], value: str) -> Any:
     if not isinstance(node, list):
         return pick(node, "", value)
     return next(
-        (row for row in node if isinstance(row, dict) and is_called(shown(row, names), value)), _EMPTY
+        (row for row in node if isinstance(row, dict) and is_called(value_at(row, names), value)), _EMPTY
     )
 
 
@@ -107,7 +107,7 @@ def item(node: Any, index: int) -> Any:
     return node[index] if index < len(node) else None
 
 
-def shown(doc: dict[str, Any], keys: tuple[str, ...]) -> Any:
+def value_at(doc: dict[str, Any], keys: tuple[str, ...]) -> Any:
     """Return the value at a path of plain keys."""
     for key in keys[:-1]:
         doc = section(doc.get(key))

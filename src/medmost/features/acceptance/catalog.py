@@ -7,18 +7,18 @@ from collections.abc import Callable, Iterator
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Fields, Side
 from medmost.features.acceptance import requirements as trial
-from medmost.features.acceptance.requirements import Act, Requirement
+from medmost.features.acceptance.requirements import CheckFunction, Requirement
 from medmost.features.acceptance.sandbox import Workbench
 from medmost.mapping.compiler import KindMapping
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
-Said = tuple[str, str, str]
-Rows = list[tuple[str, Said, Said, Act]]
-APPEARS: tuple[Said, Said] = (
+CheckText = tuple[str, str, str]
+Rows = list[tuple[str, CheckText, CheckText, CheckFunction]]
+APPEARS: tuple[CheckText, CheckText] = (
     ("«{kind}»: запись, внесённая в {side}, появляется в другой системе", "внести, дождаться, сверить каждое поле", "одна запись у каждой стороны, все поля равны"),
     ("{kind}: a record entered at {side} appears at the other system", "enter, wait, compare every field", "one record at each side, all fields equal"),
 )  # fmt: skip
-FOLLOWS: tuple[Said, Said] = (
+FOLLOWS: tuple[CheckText, CheckText] = (
     ("«{kind}»: изменение в {side} переходит в другую систему", "изменить поля, дождаться, сверить каждое", "все поля равны, лишних записей нет"),
     ("{kind}: a change at {side} crosses to the other system", "change fields, wait, compare each", "all fields equal, no further record"),
 )  # fmt: skip
@@ -38,7 +38,7 @@ ENTERED: list[tuple[Side, str, Callable[[Workbench], Fields]]] = [
 """The system in which each test record is created. Requests are omitted because only applicants file them."""
 
 
-async def _linked(rig: Workbench) -> list[trial.Trouble]:
+async def _linked(rig: Workbench) -> list[trial.FailureText]:
     """Record consent for the two test patients, which is required before personal data is sent."""
     await rig.link(rig.objects.patient, rig.objects.neighbour)
     return []
@@ -130,7 +130,9 @@ def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
         yield Requirement(*row)
 
 
-def _of_kind(id_: str, words: tuple[Said, Said], side: Side, kind: Kind, act: Act) -> Requirement:
+def _of_kind(
+    id_: str, words: tuple[CheckText, CheckText], side: Side, kind: Kind, act: CheckFunction
+) -> Requirement:
     """Build a requirement for a kind from `words`: the text, method and result in both languages.
 
     The text is a template that takes the kind and the side.

@@ -18,7 +18,7 @@ from medmost.mapping.compiler import KindMapping
 
 AHEAD = 6
 """The number of versions to try, starting at the last known one. Only the test run changes its records."""
-PATIENCE = 35.0
+RETRY_TIMEOUT_SECONDS = 35.0
 """The number of seconds to retry an unavailable system. Permanent failures do not cause a retry."""
 
 
@@ -32,7 +32,7 @@ async def clear(
 
     `pause` is the number of seconds between attempts.
     """
-    deadline, remaining = time.monotonic() + PATIENCE, ["?"]
+    deadline, remaining = time.monotonic() + RETRY_TIMEOUT_SECONDS, ["?"]
     while remaining:
         remaining, retry = [], False
         for side, system in systems.items():

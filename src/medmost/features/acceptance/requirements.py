@@ -19,9 +19,9 @@ from medmost.logging import correlation
 from medmost.systems.contract import whole
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
-Trouble = tuple[str, str]
+FailureText = tuple[str, str]
 """A failure message in Russian and English. It names kinds, fields and codes, but never contains values."""
-Act = Callable[[Workbench], Awaitable[list[Trouble]]]
+CheckFunction = Callable[[Workbench], Awaitable[list[FailureText]]]
 
 
 class Requirement(msgspec.Struct, frozen=True):
@@ -30,7 +30,7 @@ class Requirement(msgspec.Struct, frozen=True):
     id: str
     ru: tuple[str, str, str]
     en: tuple[str, str, str]
-    act: Act
+    act: CheckFunction
 
 
 # ---------------------------------------------------------------- comparing the systems
@@ -38,7 +38,7 @@ def carried(kind: Kind) -> list[str]:
     return [field.name for field in kind.fields if field.only is None]
 
 
-async def same_at_both(rig: Workbench, kind: str, entered: Fields) -> list[Trouble]:
+async def same_at_both(rig: Workbench, kind: str, entered: Fields) -> list[FailureText]:
     """Check that each system has exactly one such record, with the field values that were entered."""
     names, failures = carried(rig.context.mappings[kind].kind), []
     for side in BOTH:
@@ -58,10 +58,10 @@ async def same_at_both(rig: Workbench, kind: str, entered: Fields) -> list[Troub
     return failures
 
 
-def crosses(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> Act:
+def crosses(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> CheckFunction:
     """Return a test that a record created in `side` appears in both systems with all its fields."""
 
-    async def act(rig: Workbench) -> list[Trouble]:
+    async def act(rig: Workbench) -> list[FailureText]:
         entered = made(rig)
         rig.refs[f"{side} {kind}"] = await rig.enter(side, kind, entered)
         await rig.level(kind)
@@ -70,10 +70,10 @@ def crosses(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> Act:
     return act
 
 
-def follows(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> Act:
+def follows(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> CheckFunction:
     """Return a test that a later change in `side` is propagated to the other system."""
 
-    async def act(rig: Workbench) -> list[Trouble]:
+    async def act(rig: Workbench) -> list[FailureText]:
         changed = CHANGES[kind]
         await rig.change(side, kind, rig.refs[f"{side} {kind}"], changed)
         await rig.level(kind)
@@ -83,7 +83,7 @@ def follows(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> Act:
 
 
 # ---------------------------------------------------------------- individual requirements
-async def _access(rig: Workbench) -> list[Trouble]:
+async def _access(rig: Workbench) -> list[FailureText]:
     report = await check(rig.context.mappings, rig.ends, environment="stand")
     reachable = {finding.system for finding in report.findings if finding.code == "MM-CHECK-REACHABLE"}
     rig.silent = [side for side in BOTH if side not in reachable]
@@ -94,7 +94,7 @@ async def _access(rig: Workbench) -> list[Trouble]:
     ]
 
 
-async def _requests(rig: Workbench) -> list[Trouble]:
+async def _requests(rig: Workbench) -> list[FailureText]:
     """Check that existing requests survive a mapping round trip, because only applicants can file them."""
     mapping, failures = rig.context.mappings["request"], []
     for side in BOTH:
@@ -125,7 +125,7 @@ async def _requests(rig: Workbench) -> list[Trouble]:
     return failures
 
 
-async def _listed(rig: Workbench) -> list[Trouble]:
+async def _listed(rig: Workbench) -> list[FailureText]:
     """Check that every test record appears in the change feed, on which synchronization depends."""
     failures = []
     for side, system in rig.systems.items():
@@ -141,7 +141,7 @@ async def _listed(rig: Workbench) -> list[Trouble]:
     return failures
 
 
-async def _put_back(rig: Workbench) -> list[Trouble]:
+async def _put_back(rig: Workbench) -> list[FailureText]:
     """Check that a change to an organization in Gosuslugi is reverted, because EMIAS is authoritative."""
     (ref,) = await rig.shown(G, "organization", rig.objects.organization())
     await rig.change(G, "organization", ref, {"short_name": "Не то"})
@@ -149,7 +149,7 @@ async def _put_back(rig: Workbench) -> list[Trouble]:
     return await same_at_both(rig, "organization", rig.objects.organization() | CHANGES["organization"])
 
 
-async def _nothing_twice(rig: Workbench) -> list[Trouble]:
+async def _nothing_twice(rig: Workbench) -> list[FailureText]:
     failures = []
     if writes := await rig.level() + await rig.level():
         failures.append((f"при равных записях отправлено {writes}", f"{writes} writes though all was level"))
@@ -173,7 +173,7 @@ async def _nothing_twice(rig: Workbench) -> list[Trouble]:
     return failures
 
 
-async def _same_key(rig: Workbench) -> list[Trouble]:
+async def _same_key(rig: Workbench) -> list[FailureText]:
     """Check that repeating a create with the same idempotency key produces a single record."""
     failures = []
     for side in BOTH:
@@ -193,10 +193,10 @@ async def _same_key(rig: Workbench) -> list[Trouble]:
     return failures
 
 
-def refuses(side: Side) -> Act:
+def refuses(side: Side) -> CheckFunction:
     """Return a test that a record without its required fields is rejected with a code and a reason."""
 
-    async def act(rig: Workbench) -> list[Trouble]:
+    async def act(rig: Workbench) -> list[FailureText]:
         fields = {**rig.objects.policy(rig.objects.stranger), "last_name": None, "birth_date": None}
         try:
             await rig.enter(side, "policy", fields)
@@ -209,7 +209,7 @@ def refuses(side: Side) -> Act:
     return act
 
 
-async def _slot_taken(rig: Workbench) -> list[Trouble]:
+async def _slot_taken(rig: Workbench) -> list[FailureText]:
     """Check that booking a slot that is closed in EMIAS results in a rejected visit in Gosuslugi."""
     await rig.enter(E, "slot", rig.objects.slot(10) | {"status": "closed"})
     ref = await rig.enter(G, "visit", rig.objects.visit(rig.objects.neighbour, 10))
@@ -230,7 +230,7 @@ async def _slot_taken(rig: Workbench) -> list[Trouble]:
     return []
 
 
-async def _conflict(rig: Workbench) -> list[Trouble]:
+async def _conflict(rig: Workbench) -> list[FailureText]:
     """Check that conflicting changes to a field are held for manual review and overwrite nothing."""
     for side, name in ((G, "Первая"), (E, "Вторая")):
         (ref,) = await rig.shown(side, "policy", rig.objects.policy(rig.objects.patient))
@@ -247,7 +247,7 @@ async def _conflict(rig: Workbench) -> list[Trouble]:
     return []
 
 
-async def _no_consent(rig: Workbench) -> list[Trouble]:
+async def _no_consent(rig: Workbench) -> list[FailureText]:
     entered = rig.objects.visit(rig.objects.stranger, 5)
     await rig.enter(E, "visit", entered)
     await rig.level("visit")
@@ -258,7 +258,7 @@ async def _no_consent(rig: Workbench) -> list[Trouble]:
     return []
 
 
-async def _outage(rig: Workbench) -> list[Trouble]:
+async def _outage(rig: Workbench) -> list[FailureText]:
     """Check that a visit booked in Gosuslugi during an EMIAS outage is delivered exactly once afterward."""
     entered = rig.objects.visit(rig.objects.patient, 8)
     rig.systems[E].cut = True
@@ -272,7 +272,7 @@ async def _outage(rig: Workbench) -> list[Trouble]:
     return await same_at_both(rig, "visit", entered)
 
 
-async def _delete(rig: Workbench) -> list[Trouble]:
+async def _delete(rig: Workbench) -> list[FailureText]:
     ref = rig.refs[f"{E} vaccination"]
     await rig.systems[E].remove("vaccination", ref, f"acpt-{rig.objects.tag}-d")
     await rig.level("vaccination")
@@ -286,7 +286,7 @@ async def _delete(rig: Workbench) -> list[Trouble]:
     return []
 
 
-async def carry_out(requirement: Requirement, rig: Workbench) -> list[Trouble]:
+async def carry_out(requirement: Requirement, rig: Workbench) -> list[FailureText]:
     """Test one requirement and return its failures, including errors raised by a system or a test step."""
     if rig.silent:
         return [

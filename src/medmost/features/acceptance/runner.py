@@ -13,7 +13,7 @@ from medmost.domain.record import Side
 from medmost.features.acceptance.catalog import registry
 from medmost.features.acceptance.requirements import carry_out
 from medmost.features.acceptance.sample_records import TestRecords
-from medmost.features.acceptance.sandbox import PATIENCE, open_rig
+from medmost.features.acceptance.sandbox import DELIVERY_TIMEOUT_SECONDS, open_rig
 from medmost.features.acceptance.schemas import RequirementResult
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.sync.pairs.context import Context
@@ -43,7 +43,7 @@ async def accept(
     ends: Mapping[Side, System],
     *,
     read_only: bool = False,
-    patience: float = PATIENCE,
+    patience: float = DELIVERY_TIMEOUT_SECONDS,
     progress: Callable[[str, int, int | None], None] = lambda *_: None,
 ) -> Protocol:
     """Test every requirement in order, continuing after failures.

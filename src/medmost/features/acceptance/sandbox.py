@@ -29,7 +29,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.schema_profiles import SchemaWatch
 from medmost.systems.contract import System, Write
 
-PATIENCE = 20.0
+DELIVERY_TIMEOUT_SECONDS = 20.0
 """The number of seconds to wait for pending deliveries. Correctly working systems need no wait."""
 ROUNDS = 6
 ALONG = {"visit": ("slot",)}
@@ -37,7 +37,7 @@ ALONG = {"visit": ("slot",)}
 LONGEST, WHOLE = 60.0, 600.0
 """Limits in seconds on the total wait for failed requests and on the run. Later tests are skipped."""
 LATER = 1.0
-"""The value that replaces `PATIENCE` once a system has used more than half of it."""
+"""The value that replaces `DELIVERY_TIMEOUT_SECONDS` once a system has used more than half of it."""
 
 
 @dataclass
@@ -48,7 +48,7 @@ class Workbench:
     engine: Engine
     objects: TestRecords
     ends: Mapping[Side, System]  # unfiltered, for read-only checks
-    patience: float = PATIENCE
+    patience: float = DELIVERY_TIMEOUT_SECONDS
     # Change feeds that have already failed an earlier requirement.
     broken: set[tuple[Side, str]] = field(default_factory=set)
     waited: float = 0.0  # seconds spent on tests that ended in a transient error
@@ -145,7 +145,10 @@ class Workbench:
 
 @asynccontextmanager
 async def open_rig(
-    context: Context, ends: Mapping[Side, System], objects: TestRecords, patience: float = PATIENCE
+    context: Context,
+    ends: Mapping[Side, System],
+    objects: TestRecords,
+    patience: float = DELIVERY_TIMEOUT_SECONDS,
 ) -> AsyncIterator[Workbench]:
     """Yield a workbench for `ends`, with a temporary state database encrypted with a throwaway key."""
     test_context = replace(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from medmost.domain.record import Side
-from medmost.operations.base import Act, operation
+from medmost.operations.base import WriteOperation, operation
 from medmost.operations.rights import Right
 
 Texts = tuple[str, str, str]
@@ -39,7 +39,7 @@ class Acceptance(Struct):
 
 
 @operation("accept", Right.SETTINGS)
-class AcceptSystems(Act[Acceptance]):
+class AcceptSystems(WriteOperation[Acceptance]):
     """The test programme against both systems"""
 
     read_only: bool = False
@@ -73,7 +73,7 @@ class TriedSystem(Struct):
 
 
 @operation("system.try", Right.SETTINGS)
-class TrySystem(Act[TriedSystem]):
+class TrySystem(WriteOperation[TriedSystem]):
     """Whether a system keeps what it promises
 
     `write`: also with a test record; `yes`: in production, too.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from medmost.operations.base import Act, Request, Short, operation
+from medmost.operations.base import Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -23,7 +23,7 @@ class ListAssignments(Request[list[Assignment]]):
 
 
 @operation("assignments.take", Right.JUDGE)
-class TakeRecord(Act[Assignment], kw_only=True):
+class TakeRecord(WriteOperation[Assignment], kw_only=True):
     """Assign a record to the current user for one hour
 
     If the record is assigned to another user, `instead_of` must contain that user's name.
@@ -38,7 +38,7 @@ class LetGo(Struct):
 
 
 @operation("assignments.end", Right.JUDGE)
-class LeaveRecord(Act[LetGo], kw_only=True):
+class LeaveRecord(WriteOperation[LetGo], kw_only=True):
     """Unassign a record from the current user"""
 
     pair: int

@@ -13,7 +13,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.assignments import store as assignments
 from medmost.features.assignments.schemas import Assignment, LeaveRecord, LetGo, ListAssignments, TakeRecord
-from medmost.operations.base import Act
+from medmost.operations.base import WriteOperation
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction, lock_exclusive
 
@@ -62,7 +62,7 @@ async def leave_record(app: App, request: LeaveRecord) -> LetGo:
     return LetGo(request.pair)
 
 
-def check_not_assigned_to_other(tx: Transaction, app: App, pair: int, request: Act[Any]) -> None:
+def check_not_assigned_to_other(tx: Transaction, app: App, pair: int, request: WriteOperation[Any]) -> None:
     """Reject a console request if the record is assigned to another user.
 
     Raises:

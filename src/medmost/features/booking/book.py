@@ -25,7 +25,7 @@ from medmost.features.booking.directory import Directory
 from medmost.queue.embedded import Wakeup
 from medmost.store import settings
 from medmost.store.channels import availability, bookings
-from medmost.store.channels.bookings import Act, CallOutcome
+from medmost.store.channels.bookings import BookingAction, CallOutcome
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database
 from medmost.store.history import journal
@@ -72,7 +72,7 @@ class _Call(msgspec.Struct, frozen=True, kw_only=True):
 
     id: int
     pair: int
-    act: Act
+    act: BookingAction
     ref: str
     is_owner: bool = False
     request: Request | None = None
@@ -94,11 +94,11 @@ class Bookings:
         database: Database,
         directory: Directory,
         deliverer: Deliverer,
-        bell: Wakeup,
+        wakeup: Wakeup,
         basis: str = "",
     ) -> None:
         self._context, self._database, self._directory = context, database, directory
-        self._deliverer, self._wakeup = deliverer, bell
+        self._deliverer, self._wakeup = deliverer, wakeup
         self._basis, self._visits = basis, CitizenVisits(context)
         self._tasks: set[asyncio.Task[None]] = set()
         self._outcomes: dict[int, asyncio.Future[CallOutcome | None]] = {}  # None if storing failed
@@ -197,7 +197,9 @@ class Bookings:
         self._visits.change(tx, row, status="cancelled", cancel_reason=BY_PATIENT)
         return self._start_call(tx, hub, row.pair.id, "cancel", booking)
 
-    def _start_call(self, tx: Transaction, hub: IncomingCall, pair: int, act: Act, ref: str) -> _Call:
+    def _start_call(
+        self, tx: Transaction, hub: IncomingCall, pair: int, act: BookingAction, ref: str
+    ) -> _Call:
         """Record the call and claim its delivery, so that the request is committed before it is sent."""
         now, monotonic_now = self._context.clock.now(), time.monotonic()
         received_at, deadline = now - (monotonic_now - hub.since), now + (hub.until - monotonic_now)
@@ -339,7 +341,7 @@ class Bookings:
         return outcome
 
     # ------------------------------------------------------------ the Gosuslugi record
-    def _roll_back(self, tx: Transaction, pair: int, act: Act) -> None:
+    def _roll_back(self, tx: Transaction, pair: int, act: BookingAction) -> None:
         """Revert the Gosuslugi record after a failed call to match what the citizen was told."""
         row = self._context.stored(tx, [pair]).get(pair)
         status = None if row is None else (row.pair.gosuslugi.now or {}).get("status")

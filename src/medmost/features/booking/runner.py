@@ -33,7 +33,7 @@ class Booking:
             app.database,
             self.directory,
             deliverer,
-            app.bell,
+            app.wakeup,
             basis=app.config.legal.booking_basis,
         )
         self._forward = soap_client(app.config, self.settings.forward) if self.settings.forward else None

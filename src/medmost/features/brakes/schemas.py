@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType, field
 
-from medmost.operations.base import Act, Request, Short, Words, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -33,7 +33,7 @@ class HeldField(Struct, kw_only=True):
     """A field that would be updated, with its current value (`present`) and its new value (`next`)."""
 
     name: str
-    title: Words
+    title: LocalizedText
     codes: dict[str, str] = {}
     present: Any = None
     next: Any = None
@@ -109,7 +109,7 @@ class BrakeReleased(Struct, omit_defaults=True):
 
 
 @operation("brakes.release", Right.WORK)
-class ReleaseBrakes(Act[BrakeReleased]):
+class ReleaseBrakes(WriteOperation[BrakeReleased]):
     """Release a safety stop, or only some of the changes that it holds
 
     `reason` explains why it is safe to resume. `only` releases individual changes. `kind` releases one kind

@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType, field
 
-from medmost.operations.base import Act, Request, Short, Words, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -59,7 +59,7 @@ class BulkPreview(Bulk, kw_only=True):
 
     lines: list[dict[str, Any]]
     more: int | None
-    titles: dict[str, Words]
+    titles: dict[str, LocalizedText]
 
 
 @operation("bulk.list", Right.RECORDS)
@@ -80,7 +80,7 @@ class ShowBulk(Request[BulkPreview]):
 
 
 @operation("bulk.propose", Right.WORK)
-class ProposeBulk(Act[BulkPreview], kw_only=True):
+class ProposeBulk(WriteOperation[BulkPreview], kw_only=True):
     """Propose a bulk action without executing it
 
     Select the records with `ids`, or with the list filters `kind`, `field`, `clinic`, `older` and
@@ -102,7 +102,7 @@ class ProposeBulk(Act[BulkPreview], kw_only=True):
 
 
 @operation("bulk.approve", Right.BULK)
-class ApproveBulk(Act[Bulk]):
+class ApproveBulk(WriteOperation[Bulk]):
     """Approve and execute a proposal
 
     Resolving conflicts, dropping dead letters and releasing a brake must be approved by a user other than the
@@ -117,7 +117,7 @@ class ApproveBulk(Act[Bulk]):
 
 
 @operation("bulk.undo", Right.WORK)
-class UndoBulk(Act[Bulk]):
+class UndoBulk(WriteOperation[Bulk]):
     """Undo a bulk decision on conflicts
 
     If the decisions have not been sent yet, the conflicts are reopened. Otherwise, the values that they
@@ -131,7 +131,7 @@ class UndoBulk(Act[Bulk]):
 
 
 @operation("bulk.withdraw", Right.WORK)
-class WithdrawBulk(Act[Bulk]):
+class WithdrawBulk(WriteOperation[Bulk]):
     """Withdraw a proposal without executing it"""
 
     id: int

@@ -39,7 +39,7 @@ from medmost.features.conflicts.restore import restore
 from medmost.features.conflicts.schemas import ResolveAlike, ResolveConflict, RestoreValue
 from medmost.features.conflicts.service import conflict_line, decide, undo, undo_until
 from medmost.features.dead_letters.service import retry_or_drop
-from medmost.features.pairs.schemas import FOR_A_PERSON, ReleasePair
+from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES, ReleasePair
 from medmost.features.pairs.service import pair_line, release_pair
 from medmost.operations.base import decode
 from medmost.store.controls import bulk_proposals
@@ -182,7 +182,7 @@ async def carry_out(app: App, id_: int, actor: str, *, undo: bool = False) -> Bu
         bulk.result["until"] = app.context.clock.now() + app.config.console.undo_seconds
     await app.database.write(lambda tx: bulk_proposals.update_body(tx, app.context.cipher, bulk))
     if undo:
-        app.bell.ring("deliver.gosuslugi", "deliver.emias")
+        app.wakeup.ring("deliver.gosuslugi", "deliver.emias")
     else:
         await deliver(app)
     return Bulk(**_bulk_fields(app, bulk))
@@ -307,16 +307,18 @@ def _eligible_items(tx: Transaction, app: App, request: ProposeBulk, kinds: list
     record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
     if request.act == "conflicts.resolve":
         conflict_filter = conflicts.ConflictFilter(
-            state="open", kinds=kinds, field=request.field, narrowing=record_filter
+            state="open", kinds=kinds, field=request.field, record_filter=record_filter
         )
         return dict(conflicts.matching_ids(tx, conflict_filter, MOST))
     if request.act == "pairs.release":
         return {
             id_: kind
             for kind in kinds
-            for id_ in pairs.ids_in_states(tx, [kind], FOR_A_PERSON, MOST, narrowing=record_filter)
+            for id_ in pairs.ids_in_states(
+                tx, [kind], MANUAL_REVIEW_STATES, MOST, record_filter=record_filter
+            )
         }
-    rows = deliveries.list_dead(tx, limit=MOST, kinds=kinds, narrowing=record_filter)
+    rows = deliveries.list_dead(tx, limit=MOST, kinds=kinds, record_filter=record_filter)
     return {f"{row.pair}.{row.side}": row.kind for row in rows}
 
 

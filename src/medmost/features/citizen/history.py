@@ -60,13 +60,15 @@ class Why(msgspec.Struct, frozen=True):
     detail: str = ""
 
 
-class Story(msgspec.Struct, frozen=True):
+class PolicyHistory(msgspec.Struct, frozen=True):
     flowed: list[Flowed]
     more: int  # the number of records that are not listed
     why: list[Why]
 
 
-def tell(tx: Transaction, context: Context, choice: Choice, standing: dict[str, Any], lang: str) -> Story:
+def policy_history(
+    tx: Transaction, context: Context, choice: Choice, standing: dict[str, Any], lang: str
+) -> PolicyHistory:
     """Return a policy's history. `standing` is the result of `sync.engine.status.status`."""
     rows, withheld = _rows(tx, context, choice)
     flowed = sorted(
@@ -75,7 +77,7 @@ def tell(tx: Transaction, context: Context, choice: Choice, standing: dict[str, 
     )
     now = context.clock.now()
     why = [_missing_reason(kind, rows + withheld, standing, now, lang) for kind in personal_kinds(context)]
-    return Story(flowed[:SHOWN], max(0, len(flowed) - SHOWN), why)
+    return PolicyHistory(flowed[:SHOWN], max(0, len(flowed) - SHOWN), why)
 
 
 def export(tx: Transaction, context: Context, choices: Iterable[Choice]) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from types import MappingProxyType
 import msgspec
 
 from medmost.domain.values.moscow_time import MOSCOW, moscow_time
-from medmost.features.citizen.history import Story
+from medmost.features.citizen.history import PolicyHistory
 from medmost.features.citizen.policies import Choice
 from medmost.i18n.names import Lang, Titles, kind_name
 from medmost.i18n.texts import CITIZEN as TEXTS
@@ -74,7 +74,7 @@ class StoryView(msgspec.Struct, frozen=True, kw_only=True):
     why: list[WhyView]
 
 
-def story_of(story: Story, lang: Lang, titles: Titles = MappingProxyType({})) -> StoryView:
+def story_of(story: PolicyHistory, lang: Lang, titles: Titles = MappingProxyType({})) -> StoryView:
     texts = TEXTS[lang]
     flowed = [
         FlowedView(

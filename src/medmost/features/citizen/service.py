@@ -120,13 +120,15 @@ class Linking:
             )
         return consent.document(lang, self._operator)
 
-    async def story(self, visit: Visit, at: int, lang: Lang) -> history.Story:
+    async def story(self, visit: Visit, at: int, lang: Lang) -> history.PolicyHistory:
         """Return the records of a linked policy and the reasons why some may be missing."""
         choice = self._linked(await self.choices(visit), at)
         if choice.obstacle:
-            return history.Story([], 0, [])
+            return history.PolicyHistory([], 0, [])
         status = await self._standing()
-        return await self._database.read(lambda tx: history.tell(tx, self._context, choice, status, lang))
+        return await self._database.read(
+            lambda tx: history.policy_history(tx, self._context, choice, status, lang)
+        )
 
     async def paper(self, visit: Visit, at: int) -> tuple[Choice, str]:
         """Return a linked policy and its accepted consent text, which is empty for a paper consent."""

@@ -27,7 +27,7 @@ from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import page
 
-Asked = Request[Any, Any, Any]
+CitizenRequest = Request[Any, Any, Any]
 _PLAIN, _SECURE = "medmost_link", "__Host-medmost_link"
 _STATUS: Final = {
     "MM-LINK-CLOSED": 404,
@@ -40,7 +40,7 @@ _STATUS: Final = {
 
 
 @get("/link", include_in_schema=False)
-async def home(request: Asked, ports: Ports) -> Response[Any]:
+async def home(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Show the citizen's policies, or the introduction and login link to an anonymous user."""
     linking = _open(ports)
     visit = linking.visit(_cookie(request, linking))
@@ -57,7 +57,7 @@ async def home(request: Asked, ports: Ports) -> Response[Any]:
 
 
 @get("/link/login", include_in_schema=False)
-async def login(request: Asked, ports: Ports) -> Response[Any]:
+async def login(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Set the session cookie and redirect to ЕСИА."""
     linking = _open(ports)
     back = linking.allowed_return(request.query_params.get("return", ""))
@@ -66,7 +66,7 @@ async def login(request: Asked, ports: Ports) -> Response[Any]:
 
 
 @get("/link/esia", include_in_schema=False)
-async def esia(request: Asked, ports: Ports) -> Response[Any]:
+async def esia(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Handle the ЕСИА callback and redirect, so that the authorization code does not remain in the URL."""
     linking = _open(ports)
     query = {
@@ -77,7 +77,7 @@ async def esia(request: Asked, ports: Ports) -> Response[Any]:
 
 
 @get("/link/consent", include_in_schema=False)
-async def consent(request: Asked, ports: Ports, at: FromQuery[int]) -> Response[Any]:
+async def consent(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
     """Show the consent document."""
     linking, visit = _visit(request, ports)
     lang = _lang(request, visit)
@@ -88,7 +88,7 @@ async def consent(request: Asked, ports: Ports, at: FromQuery[int]) -> Response[
 
 
 @post("/link/consent", include_in_schema=False, status_code=303)
-async def agree(request: Asked, ports: Ports) -> Response[Any]:
+async def agree(request: CitizenRequest, ports: Ports) -> Response[Any]:
     linking, visit = _visit(request, ports)
     form = await _form(request, visit)
     if form.get("agreed") != "yes":
@@ -103,14 +103,14 @@ async def agree(request: Asked, ports: Ports) -> Response[Any]:
 
 
 @post("/link/withdraw", include_in_schema=False, status_code=303)
-async def withdraw(request: Asked, ports: Ports) -> Response[Any]:
+async def withdraw(request: CitizenRequest, ports: Ports) -> Response[Any]:
     linking, visit = _visit(request, ports)
     await linking.withdraw(visit, _at(await _form(request, visit)))
     return Redirect("/link?done=withdrawn", status_code=303)
 
 
 @get("/link/policy", include_in_schema=False)
-async def policy(request: Asked, ports: Ports, at: FromQuery[int]) -> Response[Any]:
+async def policy(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
     """Show the synchronized records and the reasons why some may be missing."""
     linking, visit = _visit(request, ports)
     lang = _lang(request, visit)
@@ -120,7 +120,7 @@ async def policy(request: Asked, ports: Ports, at: FromQuery[int]) -> Response[A
 
 
 @get("/link/paper", include_in_schema=False)
-async def paper(request: Asked, ports: Ports, at: FromQuery[int]) -> Response[Any]:
+async def paper(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
     """Show a printable copy of the accepted consent."""
     linking, visit = _visit(request, ports)
     choice, text = await linking.paper(visit, at)
@@ -129,7 +129,7 @@ async def paper(request: Asked, ports: Ports, at: FromQuery[int]) -> Response[An
 
 
 @get("/link/export", include_in_schema=False)
-async def export(request: Asked, ports: Ports) -> Response[Any]:
+async def export(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Download the citizen's data as JSON."""
     linking, visit = _visit(request, ports)
     name = {"content-disposition": 'attachment; filename="medmost.json"'}
@@ -137,7 +137,7 @@ async def export(request: Asked, ports: Ports) -> Response[Any]:
 
 
 @post("/link/leave", include_in_schema=False, status_code=200)
-async def leave(request: Asked, ports: Ports) -> Response[Any]:
+async def leave(request: CitizenRequest, ports: Ports) -> Response[Any]:
     linking, visit = _visit(request, ports)
     await _form(request, visit)
     esia_too = linking.leave(_cookie(request, linking))
@@ -154,7 +154,7 @@ HANDLERS: Final[list[ControllerRouterHandler]] = [
 def router(ports: ConsolePorts) -> Router:
     """Return the router for `/link`, which renders errors as citizen pages."""
 
-    def told(request: Asked, error: MedmostError) -> Response[Any]:
+    def told(request: CitizenRequest, error: MedmostError) -> Response[Any]:
         return _error_page(request, ports, error)
 
     return Router(
@@ -165,7 +165,7 @@ def router(ports: ConsolePorts) -> Router:
     )
 
 
-def _error_page(request: Asked, ports: ConsolePorts, error: MedmostError) -> Response[Any]:
+def _error_page(request: CitizenRequest, ports: ConsolePorts, error: MedmostError) -> Response[Any]:
     """Render a rejection or an outage as a page, without revealing which personal detail did not match."""
     linking = ports.linking
     visit = linking.visit(_cookie(request, linking)) if linking is not None else None
@@ -179,7 +179,7 @@ def _error_page(request: Asked, ports: ConsolePorts, error: MedmostError) -> Res
 
 # Helpers
 def _page(
-    request: Asked,
+    request: CitizenRequest,
     ports: ConsolePorts,
     visit: Visit | None,
     template: str,
@@ -203,7 +203,7 @@ def _open(ports: ConsolePorts) -> Linking:
     return ports.linking
 
 
-def _visit(request: Asked, ports: ConsolePorts) -> tuple[Linking, Visit]:
+def _visit(request: CitizenRequest, ports: ConsolePorts) -> tuple[Linking, Visit]:
     linking = _open(ports)
     visit = linking.visit(_cookie(request, linking))
     if visit is None:
@@ -213,7 +213,7 @@ def _visit(request: Asked, ports: ConsolePorts) -> tuple[Linking, Visit]:
     return linking, visit
 
 
-async def _form(request: Asked, visit: Visit) -> dict[str, str]:
+async def _form(request: CitizenRequest, visit: Visit) -> dict[str, str]:
     """Return the form fields after verifying the CSRF token."""
     form = {name: value for name, value in (await request.form()).items() if isinstance(value, str)}
     if not hmac.compare_digest(form.get("mark", "").encode(), visit.mark.encode()):
@@ -232,7 +232,7 @@ def _invalid_form() -> Refused:
     return refused("MM-LINK-FORM", "откройте страницу заново и повторите", "open the page again and repeat")
 
 
-def _lang(request: Asked, visit: Visit | None) -> Lang:
+def _lang(request: CitizenRequest, visit: Visit | None) -> Lang:
     requested = request.query_params.get("lang")
     if visit is not None and requested in ("ru", "en"):
         visit.lang = requested
@@ -243,7 +243,7 @@ def _cookie_name(linking: Linking) -> str:
     return _SECURE if linking.secure else _PLAIN
 
 
-def _cookie(request: Asked, linking: Linking) -> str | None:
+def _cookie(request: CitizenRequest, linking: Linking) -> str | None:
     return request.cookies.get(_cookie_name(linking))
 
 

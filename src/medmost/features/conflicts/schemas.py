@@ -7,7 +7,7 @@ from typing import Any, Literal
 from msgspec import UNSET, Struct, UnsetType
 
 from medmost.features.bulk.schemas import Bulk
-from medmost.operations.base import Act, Request, Short, SideName, Words, operation
+from medmost.operations.base import LocalizedText, Request, Short, SideName, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -24,8 +24,8 @@ class ConflictRow(Struct, kw_only=True):
     state: str
     versions: list[int | None]
     decided_by: str | None
-    kind_title: Words
-    field_title: Words
+    kind_title: LocalizedText
+    field_title: LocalizedText
     key: str
     gosuslugi: Any = UNSET
     emias: Any = UNSET
@@ -72,7 +72,7 @@ class ConflictLine(Struct, kw_only=True):
     id: int
     kind: str
     field: str
-    title: Words
+    title: LocalizedText
     pair: int
     state: str
     key: str
@@ -102,7 +102,7 @@ class DisputedField(Struct):
     """A field that has conflicts."""
 
     field: str
-    title: Words
+    title: LocalizedText
 
 
 @operation("conflicts.fields", Right.RECORDS)
@@ -170,7 +170,7 @@ class Resolved(Struct):
 
 
 @operation("conflicts.resolve", Right.WORK)
-class ResolveConflict(Act[Resolved], kw_only=True):
+class ResolveConflict(WriteOperation[Resolved], kw_only=True):
     """Resolve a conflict
 
     Specify exactly one of `take`, `value` (together with `field`) and `leave`. If `undo` is true, the write
@@ -187,7 +187,7 @@ class ResolveConflict(Act[Resolved], kw_only=True):
 
 
 @operation("conflicts.restore", Right.WORK)
-class RestoreValue(Act[Resolved], kw_only=True):
+class RestoreValue(WriteOperation[Resolved], kw_only=True):
     """Restore a value that a decision replaced
 
     `take` is the system whose previous value is restored.
@@ -199,7 +199,7 @@ class RestoreValue(Act[Resolved], kw_only=True):
 
 
 @operation("conflicts.resolve_alike", Right.WORK)
-class ResolveAlike(Act[Bulk], kw_only=True):
+class ResolveAlike(WriteOperation[Bulk], kw_only=True):
     """Resolve a conflict and all similar conflicts
 
     `take` is the system whose value is used for all of them. `undo` is the same as in `ResolveConflict`.
@@ -216,7 +216,7 @@ class Undone(Struct):
 
 
 @operation("conflicts.undo", Right.WORK)
-class UndoDecision(Act[Undone]):
+class UndoDecision(WriteOperation[Undone]):
     """Undo a decision before it is sent"""
 
     id: int

@@ -68,7 +68,7 @@ async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
         state=request.state,
         kinds=resolve_kinds(app, request.kind) if request.kind else (),
         field=request.field or "",
-        narrowing=build_record_filter(app, request.clinic, None, request.older),
+        record_filter=build_record_filter(app, request.clinic, None, request.older),
     )
 
     def read(tx: Transaction) -> tuple[list[StoredConflict], dict[int, PairRow]]:
@@ -107,7 +107,7 @@ async def list_conflict_page(app: App, request: ListConflictPage) -> ConflictPag
         kinds=kinds,
         field=request.field or "",
         order=request.order,
-        narrowing=build_record_filter(app, request.clinic, request.assigned_to, request.older),
+        record_filter=build_record_filter(app, request.clinic, request.assigned_to, request.older),
     )
 
     def read(tx: Transaction) -> ConflictPage:
@@ -201,7 +201,7 @@ async def resolve_conflict(app: App, request: ResolveConflict) -> Resolved:
     """Apply a user's decision. It is rejected if either side has changed since the conflict was opened."""
     await app.database.write(lambda tx: decide(tx, app, request))
     if request.undo and app.config.console.undo_seconds:
-        app.bell.ring("deliver.gosuslugi", "deliver.emias")  # the writes wait until the undo period ends
+        app.wakeup.ring("deliver.gosuslugi", "deliver.emias")  # the writes wait until the undo period ends
     else:
         await deliver(app)
     return Resolved(request.id)

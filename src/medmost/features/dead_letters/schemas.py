@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from medmost.operations.base import Act, Request, Short, Words, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -19,7 +19,7 @@ class Dead(Struct):
     since: float
     reason: str
     key: str
-    kind_title: Words
+    kind_title: LocalizedText
 
 
 @operation("dead.list", Right.RECORDS)
@@ -48,14 +48,14 @@ class CountDead(Request[int]):
 
 
 @operation("dead.retry", Right.WORK)
-class RetryDead(Act[dict[str, list[str]]]):
+class RetryDead(WriteOperation[dict[str, list[str]]]):
     """Retry the specified dead letters for another 72 hours"""
 
     ids: list[str]
 
 
 @operation("dead.drop", Right.WORK)
-class DropDead(Act[dict[str, list[str]]]):
+class DropDead(WriteOperation[dict[str, list[str]]]):
     """Drop dead letters, leaving the target unchanged until either record changes"""
 
     ids: list[str]

@@ -49,7 +49,7 @@ class PlannedDocuments:
         while not stop.is_set():
             if document_kinds(self._engine.context) and await leader.leads():
                 await self.look()
-            await self._engine.bell.wait("documents", CHECK_INTERVAL_SECONDS)
+            await self._engine.wakeup.wait("documents", CHECK_INTERVAL_SECONDS)
 
     async def look(self) -> None:
         """Render the documents of new and changed records, and store the updated counts."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from medmost.operations.base import Act, Request, Words, operation
+from medmost.operations.base import LocalizedText, Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -16,11 +16,11 @@ class DocumentLine(Struct, kw_only=True):
 
     id: int
     kind: str
-    kind_title: Words
+    kind_title: LocalizedText
     key: str
     pair: int
     edition: str
-    edition_name: Words
+    edition_name: LocalizedText
     version: int
     state: str
     made_at: float
@@ -57,7 +57,7 @@ class DocumentList(Struct, kw_only=True):
     withheld: int = 0
     stopped: list[StoppedOrganization] = []
     doctors: list[Doctor] = []
-    warnings: list[Words] = []
+    warnings: list[LocalizedText] = []
 
 
 @operation("documents.list", Right.RECORDS)
@@ -86,7 +86,7 @@ class FieldLack(Struct, kw_only=True):
     """A missing or invalid value that prevents a record from becoming a document."""
 
     field: str
-    why: Words
+    why: LocalizedText
 
 
 class DocumentFile(Struct, kw_only=True):
@@ -117,7 +117,7 @@ class LackCount(Struct, kw_only=True):
     """The number of records with the same validation error."""
 
     kind: str
-    why: Words
+    why: LocalizedText
     records: int
 
 
@@ -131,7 +131,7 @@ class DocumentCheck(Struct, kw_only=True):
     whole: int
     lacking: int
     lacks: list[LackCount]
-    warnings: list[Words] = []
+    warnings: list[LocalizedText] = []
 
 
 @operation("documents.check", Right.RECORDS)
@@ -150,7 +150,7 @@ class Signed(Struct):
 
 
 @operation("documents.sign", Right.WORK)
-class SignDocument(Act[Signed]):
+class SignDocument(WriteOperation[Signed]):
     """Submit the doctor's signature for a document"""
 
     id: int

@@ -219,7 +219,7 @@ async def sign_document(app: App, request: SignDocument) -> Signed:
     signed = await sign(
         app.database, app.context, document, request.signature, request.actor, gost_only=gost_only
     )
-    app.bell.ring("deliver.gosuslugi")
+    app.wakeup.ring("deliver.gosuslugi")
     if signed is None:
         raise invalid_signature(
             "сертификат выдан позже даты документа. Документ составляется заново "

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from medmost.domain.record import Side
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL
-from medmost.operations.base import Words
+from medmost.operations.base import LocalizedText
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
@@ -17,7 +17,7 @@ def document_kinds(context: Context) -> list[str]:
     return [name for name, mapping in context.mappings.items() if Side.GOSUSLUGI in mapping.kind.ours]
 
 
-def visibility_warnings(tx: Transaction, drafts: DraftBuilder, kinds: Iterable[str]) -> list[Words]:
+def visibility_warnings(tx: Transaction, drafts: DraftBuilder, kinds: Iterable[str]) -> list[LocalizedText]:
     """Return a warning for each edition in use that the portal is not known to show."""
     catalog, warnings = drafts.catalog(tx), []
     for kind in kinds:

@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from msgspec import UNSET, Meta, Struct, UnsetType
 
 from medmost.domain.record import Fields
-from medmost.operations.base import Act, Request, Short, Words, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -24,7 +24,7 @@ class EntryLine(Struct, kw_only=True):
     compared_at: str
     key: str
     fields: list[str]
-    titles: dict[str, Words]
+    titles: dict[str, LocalizedText]
     organization: str
     since: float
     judged_by: str | None
@@ -64,7 +64,7 @@ class Entry(EntryLine, kw_only=True):
     allowed to review the comparison.
     """
 
-    answers: dict[str, Words]
+    answers: dict[str, LocalizedText]
     would_write: Fields | UnsetType | None = UNSET
     entered: Fields | UnsetType | None = UNSET
     reason: str | UnsetType = UNSET
@@ -93,7 +93,7 @@ class Judged(Struct):
 
 
 @operation("entries.judge", Right.JUDGE)
-class JudgeEntries(Act[Judged]):
+class JudgeEntries(WriteOperation[Judged]):
     """Record a verdict on comparisons."""
 
     ids: list[int]

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from medmost.operations.base import Act, Request, operation
+from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -24,7 +24,7 @@ class ErasedPerson(Struct):
 
 
 @operation("person.erase", Right.LINKS)
-class ErasePerson(Act[ErasedPerson]):
+class ErasePerson(WriteOperation[ErasedPerson]):
     """All that the state knows of a person, destroyed
 
     `file`: where the act is written; without one it lies in the folder `acts` beside the settings.

@@ -6,7 +6,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from medmost.operations.base import Act, Request, operation
+from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -19,7 +19,7 @@ class Exported(Struct):
 
 
 @operation("export.print", Right.RECORDS)
-class NotePrint(Act[None], kw_only=True):
+class NotePrint(WriteOperation[None], kw_only=True):
     """A list was opened as a sheet to print: `count` rows of it"""
 
     what: str

@@ -6,7 +6,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from medmost.operations.base import Act, Request, operation
+from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 JournalEntry = dict[str, Any]
@@ -49,7 +49,7 @@ class ExportedJournal(Struct):
 
 
 @operation("journal.write", Right.JOURNAL)
-class WriteJournal(Act[ExportedJournal]):
+class WriteJournal(WriteOperation[ExportedJournal]):
     """Export the journal and its signed checkpoints to a file that third parties can verify.
 
     `file` must be an absolute path.

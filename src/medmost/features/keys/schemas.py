@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from medmost.operations.base import Act, Request, operation
+from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -26,7 +26,7 @@ class RotatedKey(Struct):
 
 
 @operation("key.rotate", Right.SETTINGS)
-class RotateKey(Act[RotatedKey]):
+class RotateKey(WriteOperation[RotatedKey]):
     """Rotate the encryption keys, or resume an interrupted rotation.
 
     `to` is a reference to the new master key. If it is omitted, a key in a file is replaced with a generated

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from msgspec import UNSET, Struct, UnsetType
 
-from medmost.operations.base import Act, Request, Short, operation
+from medmost.operations.base import Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 STATES: Final = ("active", "suspended", "waiting", "refused", "revoked")
@@ -87,7 +87,7 @@ class Linked(Struct):
 
 
 @operation("link.import", Right.LINKS)
-class ImportLinks(Act[Linked]):
+class ImportLinks(WriteOperation[Linked]):
     """Link on consents given on paper
 
     `again`: rows that are linked just so already are no trouble, so that an import that was cut off is simply
@@ -114,7 +114,7 @@ class Followed(Struct):
 
 
 @operation("link.follow", Right.WORK)
-class FollowLink(Act[Followed]):
+class FollowLink(WriteOperation[Followed]):
     """Say whose new policy this is: the link of the same person follows to it"""
 
     pair: int
@@ -122,7 +122,7 @@ class FollowLink(Act[Followed]):
 
 
 @operation("link.confirm", Right.LINKS)
-class ConfirmLink(Act[Link]):
+class ConfirmLink(WriteOperation[Link]):
     """Resume a suspended link: the policy belongs to the person who consented, or the patient is alive"""
 
     id: int
@@ -133,7 +133,7 @@ class Revoked(Struct):
 
 
 @operation("link.revoke", Right.LINKS)
-class RevokeLink(Act[Revoked]):
+class RevokeLink(WriteOperation[Revoked]):
     """End a link: nothing more is sent from now on"""
 
     id: int

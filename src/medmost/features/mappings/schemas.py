@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 from msgspec import UNSET, Struct, UnsetType
 
-from medmost.operations.base import Act, Request, Short, SideName, Words, operation
+from medmost.operations.base import LocalizedText, Request, Short, SideName, WriteOperation, operation
 from medmost.operations.results import RuleChange, Tried, UnknownCode
 from medmost.operations.rights import Right
 
@@ -96,7 +96,7 @@ class Applied(Struct):
 
 
 @operation("mapping.apply", Right.SETTINGS)
-class ApplyMappings(Act[Applied]):
+class ApplyMappings(WriteOperation[Applied]):
     """Agree with changed mappings
 
     Without a kind: with every one that waits.
@@ -113,7 +113,7 @@ class Crosswalk(Struct):
 
 
 @operation("mapping.amend", Right.SETTINGS)
-class AmendMapping(Act[Applied], kw_only=True):
+class AmendMapping(WriteOperation[Applied], kw_only=True):
     """Propose a change of a mapping without its file
 
     With `means`, a code: the other system writes `means` for what this one writes as `value`. Where the
@@ -134,7 +134,7 @@ class AmendMapping(Act[Applied], kw_only=True):
 
 
 @operation("mapping.reject", Right.SETTINGS)
-class RejectMapping(Act[Applied]):
+class RejectMapping(WriteOperation[Applied]):
     """Take back what was changed without the file and waits for agreement"""
 
     kind: str
@@ -180,7 +180,7 @@ class DriftFinding(Struct, kw_only=True):
     moved_to: str
     formats: str
     since: float
-    title: Words | None
+    title: LocalizedText | None
 
 
 class Drifted(Struct):
@@ -200,7 +200,7 @@ class ShowDrift(Request[Drifted]):
 
 
 @operation("mapping.drift.end", Right.SETTINGS)
-class EndDrift(Act[dict[str, list[int]]]):
+class EndDrift(WriteOperation[dict[str, list[int]]]):
     """A finding is over"""
 
     ids: list[int]

@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct, field
 
-from medmost.operations.base import Act, Request, Short, operation
+from medmost.operations.base import Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 Few = Annotated[list[Short], Meta(max_length=50)]
@@ -40,7 +40,7 @@ class Acknowledged(Struct):
 
 
 @operation("notices.acknowledge", Right.WORK)
-class AcknowledgeTroubles(Act[Acknowledged]):
+class AcknowledgeTroubles(WriteOperation[Acknowledged]):
     """Acknowledge open incidents to stop their escalation"""
 
 
@@ -110,7 +110,7 @@ class ShowRules(Request[Rules]):
 
 
 @operation("notices.contact", Right.NOTICES)
-class SaveContact(Act[dict[str, str]], kw_only=True):
+class SaveContact(WriteOperation[dict[str, str]], kw_only=True):
     """Create or update a notification contact
 
     The fields are the same as in the `contacts.people` setting. By default, a contact is notified of
@@ -131,14 +131,14 @@ class SaveContact(Act[dict[str, str]], kw_only=True):
 
 
 @operation("notices.contact.remove", Right.NOTICES)
-class RemoveContact(Act[dict[str, str]]):
+class RemoveContact(WriteOperation[dict[str, str]]):
     """Delete a notification contact"""
 
     name: str
 
 
 @operation("notices.silence", Right.NOTICES)
-class BeginSilence(Act[dict[str, str]], kw_only=True):
+class BeginSilence(WriteOperation[dict[str, str]], kw_only=True):
     """Silence notifications temporarily, for example during planned maintenance
 
     The silence lasts for `minutes`. An empty `group`, `system` or `kind` matches any value.
@@ -152,7 +152,7 @@ class BeginSilence(Act[dict[str, str]], kw_only=True):
 
 
 @operation("notices.silence.end", Right.NOTICES)
-class EndSilence(Act[dict[str, int]]):
+class EndSilence(WriteOperation[dict[str, int]]):
     """End a silence, identified by its index in the list of silences"""
 
     place: int

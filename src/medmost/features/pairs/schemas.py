@@ -9,10 +9,10 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 from medmost.domain.record import Fields
 from medmost.domain.states import PairState
 from medmost.features.journal.schemas import JournalEntry
-from medmost.operations.base import Act, Request, Short, Words, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
-FOR_A_PERSON = (PairState.AMBIGUOUS, PairState.QUARANTINED, PairState.REFUSED, PairState.INVALID)
+MANUAL_REVIEW_STATES = (PairState.AMBIGUOUS, PairState.QUARANTINED, PairState.REFUSED, PairState.INVALID)
 """The pair states that require manual review."""
 INSURANCE = "insurance"
 """A pseudo-state for list filters. It selects the policies on which ФЕРЗЛ and EMIAS disagree."""
@@ -36,7 +36,7 @@ class UnfitField(Struct):
     reason: str
     value_class: str
     allowed: str
-    title: Words
+    title: LocalizedText
     value: Any = UNSET
 
 
@@ -52,7 +52,7 @@ class Line(Struct):
     problems: list[UnfitField]
     gosuslugi: End
     emias: End
-    kind_title: Words
+    kind_title: LocalizedText
 
 
 class UnreadRecord(Struct, kw_only=True):
@@ -90,7 +90,7 @@ class UnreadCause(Struct, kw_only=True):
     side: str
     kind: str
     field: str
-    title: Words
+    title: LocalizedText
     reason: str
     value_class: str
     allowed: str
@@ -195,7 +195,7 @@ class PairDelivery(Struct):
     since: float
     next: float
     reason: str
-    why: Words
+    why: LocalizedText
     correlation: str | None
 
 
@@ -246,11 +246,11 @@ class Card(PairCard, kw_only=True):
     the labels of coded values.
     """
 
-    kind_title: Words
+    kind_title: LocalizedText
     key: str
     fields: list[str]
     unfit: list[UnfitField]
-    titles: dict[str, Words]
+    titles: dict[str, LocalizedText]
     codes: dict[str, dict[str, str]]
     open: dict[str, int]
     insurance: InsuranceCheck | None = None
@@ -288,7 +288,7 @@ class Released(Struct):
 
 
 @operation("pairs.release", Right.WORK)
-class ReleasePair(Act[Released]):
+class ReleasePair(WriteOperation[Released]):
     """Release a held record"""
 
     pair: int | None = None
@@ -296,4 +296,4 @@ class ReleasePair(Act[Released]):
     key: str | None = None
 
     def exit_code(self, answer: Released) -> int:
-        return 1 if any(entry.state in FOR_A_PERSON for entry in answer.released) else 0
+        return 1 if any(entry.state in MANUAL_REVIEW_STATES for entry in answer.released) else 0

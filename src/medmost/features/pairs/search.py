@@ -11,12 +11,12 @@ from medmost.domain.record import BOTH
 from medmost.domain.states import PairState
 from medmost.domain.values import parse
 from medmost.features.common.service import masked_key
-from medmost.features.pairs.schemas import FOR_A_PERSON
+from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.store.records import pairs, patients, refs
 from medmost.store.records.links import patient_index
 from medmost.store.transaction import Transaction
 
-_MASKED_KEY_STATES: Final = (*FOR_A_PERSON, PairState.CONFLICT, PairState.FOREIGN, PairState.BEHIND)
+_MASKED_KEY_STATES: Final = (*MANUAL_REVIEW_STATES, PairState.CONFLICT, PairState.FOREIGN, PairState.BEHIND)
 """The states in which lists identify records by a masked key."""
 _MAX_COMPARED: Final = 5000
 _PAIR_ID: Final = re.compile(r"(?:№ *)?([0-9]{1,18})(?::(?:gosuslugi|emias))?")

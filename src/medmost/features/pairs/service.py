@@ -35,8 +35,8 @@ from medmost.features.common.service import (
 )
 from medmost.features.pairs.invalid_records import wire_value
 from medmost.features.pairs.schemas import (
-    FOR_A_PERSON,
     INSURANCE,
+    MANUAL_REVIEW_STATES,
     Card,
     CardSide,
     End,
@@ -117,7 +117,7 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
 async def list_pairs(app: App, request: ListPairs) -> list[Line]:
     """Return the pairs in the requested state. By default, return the pairs that need review."""
     kinds = resolve_kinds(app, request.kind or None)
-    states = [request.state] if request.state else list(FOR_A_PERSON)
+    states = [request.state] if request.state else list(MANUAL_REVIEW_STATES)
     record_filter = build_record_filter(app, request.clinic, request.assigned_to)
 
     def read(tx: Transaction) -> list[Line]:

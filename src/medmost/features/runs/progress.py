@@ -173,11 +173,11 @@ async def send_notifications(app: App) -> AsyncIterator[None]:
 
     tasks = [
         asyncio.create_task(watch()),
-        asyncio.create_task(forward_events(app.notifier, app.database, app.bell, stop)),
+        asyncio.create_task(forward_events(app.notifier, app.database, app.wakeup, stop)),
     ]
     try:
         yield
     finally:
         stop.set()
-        app.bell.ring("notify")
+        app.wakeup.ring("notify")
         await asyncio.gather(*tasks)

@@ -38,7 +38,7 @@ async def run_requested_jobs(app: App, operate: Operate, stop: asyncio.Event) ->
             request := await app.database.write(partial(_claim_next, now=app.context.clock.now()))
         ):
             current_task = asyncio.create_task(_execute(operate, request))
-        await app.bell.wait("runs", CHECK_INTERVAL_SECONDS)
+        await app.wakeup.wait("runs", CHECK_INTERVAL_SECONDS)
     if current_task is not None:
         current_task.cancel()
         await asyncio.gather(current_task, return_exceptions=True)

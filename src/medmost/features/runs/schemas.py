@@ -9,7 +9,7 @@ from msgspec import UNSET, Struct, UnsetType
 from medmost.domain.record import Side
 from medmost.features.runs.audit.schemas import Finding, KindCounts
 from medmost.features.status.schemas import Synced, is_level
-from medmost.operations.base import Act, Request, Short, Words, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 Lang = Literal["ru", "en"]
@@ -61,7 +61,7 @@ class Audited(Struct, kw_only=True, forbid_unknown_fields=True):
 
 
 @operation("audit", Right.WORK)
-class AuditNow(Act[Audited]):
+class AuditNow(WriteOperation[Audited]):
     """Read both systems in full and compare them
 
     `repair` also repairs the findings. `report` is the path of a report file to write. `run` is the ID of the
@@ -207,7 +207,7 @@ class Migrated(Synced, kw_only=True):
 
 
 @operation("migrate", Right.SETTINGS)
-class Migrate(Act[Migrated | PlannedMigration]):
+class Migrate(WriteOperation[Migrated | PlannedMigration]):
     """Perform the initial synchronization of both systems
 
     `dry_run` only reports the planned changes. `compare` runs an audit at the end. `run` is the ID of the
@@ -289,7 +289,7 @@ class ShowRun(Request[ReportedRun]):
 class FieldValues(Struct):
     """The value of a field in both systems. `codes` maps coded values to their labels."""
 
-    title: Words
+    title: LocalizedText
     gosuslugi: Any
     emias: Any
     codes: dict[str, str]
@@ -315,7 +315,7 @@ class ReportFile(Struct):
 
 
 @operation("runs.report", Right.REPORTS)
-class MakeReport(Act[ReportFile], kw_only=True):
+class MakeReport(WriteOperation[ReportFile], kw_only=True):
     """Export the report of a run as a file, with masked keys"""
 
     what: str
@@ -325,7 +325,7 @@ class MakeReport(Act[ReportFile], kw_only=True):
 
 
 @operation("runs.ask", Right.STATE)
-class AskRun(Act[dict[str, int]]):
+class AskRun(WriteOperation[dict[str, int]]):
     """Queue an audit, a plan or a migration and return its ID
 
     A migration requires the right to change stages. If `kind` is omitted, the run covers all data types.
@@ -346,7 +346,7 @@ class SignedRun(Struct):
 
 
 @operation("runs.sign", Right.SIGN)
-class SignRun(Act[SignedRun]):
+class SignRun(WriteOperation[SignedRun]):
     """Sign off the result of a run
 
     `by` is the name of the signer, if different from the user who sends the request.

@@ -91,7 +91,7 @@ async def ask_run(app: App, request: AskRun) -> dict[str, int]:
         return runs.ask(tx, what, request.actor, options, app.context.clock.now())
 
     id_ = await app.database.write(write)
-    app.bell.ring("runs")
+    app.wakeup.ring("runs")
     return {"id": id_}
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from medmost.operations.base import Act, Request, Short, operation
+from medmost.operations.base import Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 Limits = dict[str, int | float | list[Short]]
@@ -65,7 +65,7 @@ class ShowSchedule(Request[Schedule]):
 
 
 @operation("schedule.hurry", Right.WORK)
-class ReadNow(Act[dict[str, list[str]]]):
+class ReadNow(WriteOperation[dict[str, list[str]]]):
     """Poll both systems for a kind as soon as possible"""
 
     kind: str | None = None
@@ -77,7 +77,7 @@ class PlaceLimits(Struct):
 
 
 @operation("limits.set", Right.SETTINGS)
-class SetLimits(Act[PlaceLimits]):
+class SetLimits(WriteOperation[PlaceLimits]):
     """Override the limits for poll, brakes, gosuslugi or emias
 
     The new limits apply immediately and persist across restarts. `values` contains every limit of the
@@ -90,7 +90,7 @@ class SetLimits(Act[PlaceLimits]):
 
 
 @operation("limits.reset", Right.SETTINGS)
-class ResetLimits(Act[dict[str, str]]):
+class ResetLimits(WriteOperation[dict[str, str]]):
     """Reset limits to the configured values"""
 
     place: str

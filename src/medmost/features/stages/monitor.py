@@ -45,7 +45,7 @@ class TrialMonitor:
         while not stop.is_set():
             for side, kind in await self.look():
                 self._request_poll(side, kind)
-            await self.engine.bell.wait("trials", CHECK_INTERVAL_SECONDS)
+            await self.engine.wakeup.wait("trials", CHECK_INTERVAL_SECONDS)
 
     async def look(self) -> set[tuple[Side, str]]:
         """Run all checks once.
@@ -64,7 +64,7 @@ class TrialMonitor:
         if await database.read(lambda tx: transitions.kinds_to_roll_back(tx, context, self.gate)):
             rolled_back = await database.write(lambda tx: transitions.roll_back(tx, context, self.gate))
             log.warning("kinds were rolled back to their trial stage", kinds=sorted(rolled_back))
-            self.engine.bell.ring("notify")
+            self.engine.wakeup.ring("notify")
         return unread
 
     def _request_poll(self, side: Side, kind: str) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import UNSET, Struct, UnsetType
 
-from medmost.operations.base import Act, Request, Short, Words, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.results import Proposal
 from medmost.operations.rights import Right
 
@@ -32,7 +32,7 @@ class ShowStages(Request[dict[str, KindState]]):
 
 
 @operation("stage.set", Right.SETTINGS)
-class SetStage(Act[dict[str, str]]):
+class SetStage(WriteOperation[dict[str, str]]):
     """Change the stage of a data type
 
     Deletions held by a safety stop still need a second user's approval, unless the request comes from the
@@ -44,7 +44,7 @@ class SetStage(Act[dict[str, str]]):
 
 
 @operation("stage.approve", Right.SETTINGS)
-class ApproveStage(Act[dict[str, str]]):
+class ApproveStage(WriteOperation[dict[str, str]]):
     """Approve a stage that another user proposed"""
 
     kind: str
@@ -119,8 +119,8 @@ class Gate(Struct, kw_only=True):
     documents: PlannedCounts | None
     proposal: Proposal | None
     forecast_days: float | UnsetType | None = UNSET
-    titles: dict[str, Words] | UnsetType = UNSET
-    warnings: list[Words] = []  # these do not block the promotion
+    titles: dict[str, LocalizedText] | UnsetType = UNSET
+    warnings: list[LocalizedText] = []  # these do not block the promotion
 
 
 @operation("gate.show", Right.STATE)
@@ -134,7 +134,7 @@ class ShowGates(Request[list[Gate]]):
 
 
 @operation("pause", Right.WORK)
-class SetPause(Act[dict[str, list[str]]]):
+class SetPause(WriteOperation[dict[str, list[str]]]):
     """Pause or resume deliveries
 
     `kind` is a data type or a system. If it is omitted, the request applies to everything. If `minutes` is
@@ -155,7 +155,7 @@ class ForgottenRecords(Struct):
 
 
 @operation("channel.forget", Right.SETTINGS)
-class ForgetChannel(Act[ForgottenRecords]):
+class ForgetChannel(WriteOperation[ForgottenRecords]):
     """Clear the stored Gosuslugi records of a data type so that it can use another channel"""
 
     kind: str

@@ -9,7 +9,7 @@ from medmost.app import App
 from medmost.domain.record import Side
 from medmost.features.assignments import store as assignments
 from medmost.features.double_entry import review
-from medmost.features.pairs.schemas import FOR_A_PERSON
+from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.features.status.schemas import Carried, ShowCounts, ShowMark, ShowTraffic, SystemTraffic, Traffic
 from medmost.store.channels import documents
 from medmost.store.controls import brakes, bulk_proposals, comparisons, mapping_versions, trials
@@ -28,7 +28,7 @@ SPANS: Final = {
 """The duration and the step size of each time span, in seconds."""
 LISTS: Final[dict[str, tuple[state_counts.CountedTable, tuple[str, ...]]]] = {
     "conflicts": ("conflict", ("open", "resolved", "decided", "void")),
-    "waiting": ("pair", (*FOR_A_PERSON, "foreign")),
+    "waiting": ("pair", (*MANUAL_REVIEW_STATES, "foreign")),
 }
 """The table and states that make up each list's fingerprint. Dead letters are counted separately."""
 
@@ -40,7 +40,7 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
     def query(tx: Transaction) -> dict[str, int]:
         return {
             "conflicts": conflicts.count(tx, "open", kinds),
-            "waiting": state_counts.count(tx, "pair", FOR_A_PERSON, kinds),
+            "waiting": state_counts.count(tx, "pair", MANUAL_REVIEW_STATES, kinds),
             "dead": deliveries.count_dead(tx),
             "entries": comparisons.count(tx, review.OPEN_VERDICTS, request.organization),
             "documents": documents.count_unsigned(tx),

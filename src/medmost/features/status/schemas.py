@@ -8,7 +8,7 @@ from msgspec import Meta, Struct, structs
 
 from medmost.domain.states import PairState
 from medmost.features.brakes.schemas import Brake
-from medmost.operations.base import Request, Words, operation
+from medmost.operations.base import LocalizedText, Request, operation
 from medmost.operations.rights import Right
 
 BLOCKING = (PairState.BEHIND, PairState.REFUSED, PairState.AMBIGUOUS, PairState.QUARANTINED)
@@ -205,7 +205,7 @@ class ShiftTrouble(Struct, kw_only=True):
     event: str
     system: str
     kind: str
-    kind_title: Words
+    kind_title: LocalizedText
     code: str
     since: float
     until: float | None

@@ -9,7 +9,7 @@ from medmost.app import App
 from medmost.features.common.service import kind_title
 from medmost.features.status.schemas import PersonsActs, ShiftReport, ShiftTrouble, ShowShift
 from medmost.store.history import incidents, journal
-from medmost.store.history.incidents import Trouble
+from medmost.store.history.incidents import StoredIncident
 from medmost.store.transaction import Transaction
 
 HOUR = 3600.0
@@ -36,7 +36,7 @@ async def show_shift(app: App, request: ShowShift) -> ShiftReport:
     return await app.database.read(query)
 
 
-def _report_incident(app: App, incident: Trouble) -> ShiftTrouble:
+def _report_incident(app: App, incident: StoredIncident) -> ShiftTrouble:
     title = kind_title(app, incident.kind) if incident.kind in app.context.mappings else {}
     return ShiftTrouble(**structs.asdict(incident), kind_title=title)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from medmost.operations.base import Act, Request, operation
+from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -23,7 +23,7 @@ class ListUsers(Request[list[Account]]):
 
 
 @operation("user.add", Right.USERS)
-class AddUser(Act[dict[str, str]]):
+class AddUser(WriteOperation[dict[str, str]]):
     """Create a user."""
 
     name: str
@@ -34,7 +34,7 @@ class AddUser(Act[dict[str, str]]):
 
 
 @operation("user.passwd", Right.USERS)
-class SetPassword(Act[dict[str, str]]):
+class SetPassword(WriteOperation[dict[str, str]]):
     """Set a user's password and end all of the user's sessions."""
 
     name: str
@@ -42,14 +42,14 @@ class SetPassword(Act[dict[str, str]]):
 
 
 @operation("user.forget-code", Right.USERS)
-class ForgetCode(Act[dict[str, str]]):
+class ForgetCode(WriteOperation[dict[str, str]]):
     """Reset the second factor of a user who lost their phone, and end all of the user's sessions."""
 
     name: str
 
 
 @operation("user.role", Right.USERS)
-class SetRole(Act[dict[str, str]]):
+class SetRole(WriteOperation[dict[str, str]]):
     """Change a user's role. The change applies to the user's next request."""
 
     name: str
@@ -58,7 +58,7 @@ class SetRole(Act[dict[str, str]]):
 
 
 @operation("user.disable", Right.USERS)
-class DisableUser(Act[dict[str, str]]):
+class DisableUser(WriteOperation[dict[str, str]]):
     """Disable an account, or enable it again if `enable` is true."""
 
     name: str

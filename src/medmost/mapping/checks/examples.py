@@ -224,7 +224,7 @@ def _check_sample(
             )
             place, rows = field.place(side), reading.fields.get(field.name) or []
             wire_rows: Any = (
-                paths.shown(doc, tuple(place.at.split("."))) if place is not None and field.rows else None
+                paths.value_at(doc, tuple(place.at.split("."))) if place is not None and field.rows else None
             )
             for row in range(len(field.rows) if wire_rows else 0):
                 yield from _check_misplaced(

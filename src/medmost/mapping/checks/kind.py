@@ -46,7 +46,7 @@ RESOURCES = frozenset(
 PATIENT_CANON, TIME_CANONS = "policy", ("time", "moment", "instant", "date")
 
 
-def whole(errors: RuleErrors, kinds: Sequence[str]) -> Iterator[Fatal]:
+def check_kind_settings(errors: RuleErrors, kinds: Sequence[str]) -> Iterator[Fatal]:
     """Validate the kind-level settings against the kind's fields."""
     rule = errors.rule
     unknown = list(_check_references(errors))

@@ -15,7 +15,7 @@ from medmost.files.yaml_source import YamlSource
 from medmost.mapping.checks.errors import RuleErrors
 from medmost.mapping.checks.examples import examples
 from medmost.mapping.checks.fields import fields
-from medmost.mapping.checks.kind import whole
+from medmost.mapping.checks.kind import check_kind_settings
 from medmost.mapping.checks.paths import places
 from medmost.mapping.clinical_parts import unknown_parts, with_system_members
 from medmost.mapping.compiler import KindMapping, lens_of
@@ -45,7 +45,7 @@ class KindChecker:
 
     def problems(self) -> Iterator[Fatal]:
         """Yield the errors of the first validation stage that fails."""
-        for stage in (self._names, lambda: whole(self.say, self.kinds), self._examples):
+        for stage in (self._names, lambda: check_kind_settings(self.say, self.kinds), self._examples):
             count = 0
             for count, problem in enumerate(stage(), 1):  # noqa: B007  # used after the loop
                 yield problem

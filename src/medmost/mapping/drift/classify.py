@@ -14,7 +14,7 @@ import msgspec
 
 from medmost.domain.record import Doc, Side
 from medmost.mapping.compiler import lens_of
-from medmost.mapping.drift.profile import NULL, Profile, Shape
+from medmost.mapping.drift.profile import NULL, LearnedSchema, Profile
 from medmost.mapping.formats import LENSES, Lens
 from medmost.mapping.language import FieldRule, KindRule, RowField
 from medmost.mapping.preview import wire_at
@@ -66,7 +66,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
 def look(
     rule: KindRule,
     side: Side,
-    shape: Shape,
+    shape: LearnedSchema,
     own: frozenset[str],
     doc: Doc,
     shown: dict[str, str],
@@ -81,7 +81,7 @@ def look(
         return []
     unknown = [at for at in unknown_places(rule, side, shape, own, shown) if at not in taken]
     findings = _renamed(rule, side, shape, doc, shown, [at for at in unknown if "[]" not in at])
-    mapped = {at: field for field in rule.fields for at in places_of(field, side)}
+    mapped = {at: field for field in rule.fields for at in source_paths(field, side)}
     named = {finding.to for finding in findings} | set(mapped)
     findings += [
         Finding(what="new", risk="safe", field="", at=at)
@@ -92,7 +92,7 @@ def look(
 
 
 def unknown_places(
-    rule: KindRule, side: Side, shape: Shape, own: frozenset[str], shown: Iterable[str]
+    rule: KindRule, side: Side, shape: LearnedSchema, own: frozenset[str], shown: Iterable[str]
 ) -> list[str]:
     """Return the paths that are not in the learned schema, the mapping or the system's metadata."""
     mapped = names_read(rule, side)
@@ -103,13 +103,15 @@ def names_read(rule: KindRule, side: Side) -> frozenset[str]:
     """Return every path that the mapping reads. Row members have the form ``list[].key``."""
     paths: set[str] = set()
     for field in rule.fields:
-        for at in places_of(field, side):
+        for at in source_paths(field, side):
             inner = [row.place(side) for row in field.rows]
             paths |= {at, *(f"{at}[].{key}" for place in inner if place for key in (place.at, *place.also))}
     return frozenset(paths)
 
 
-def look_at_types(rule: KindRule, side: Side, shape: Shape, doc: Doc, shown: dict[str, str]) -> list[Finding]:
+def look_at_types(
+    rule: KindRule, side: Side, shape: LearnedSchema, doc: Doc, shown: dict[str, str]
+) -> list[Finding]:
     """Return the findings for values in one record whose type is new for their path."""
     if shape.records < LEARNED:
         return []
@@ -122,7 +124,7 @@ def look_at_types(rule: KindRule, side: Side, shape: Shape, doc: Doc, shown: dic
     if not unexpected:
         return []
     findings = []
-    mapped = {at: field for field in rule.fields for at in places_of(field, side)}
+    mapped = {at: field for field in rule.fields for at in source_paths(field, side)}
     for at in unexpected:
         field = mapped.get(at)
         if field is not None and shown[at] == NULL:
@@ -138,7 +140,7 @@ def sections_of(rule: KindRule, side: Side) -> tuple[str, ...]:
     """Return the top-level keys that contain nested fields."""
     paths: dict[str, None] = {}
     for field in rule.fields:
-        for at in places_of(field, side):
+        for at in source_paths(field, side):
             key, _, below = at.partition(".")
             if below or field.rows:
                 paths[key] = None
@@ -146,7 +148,7 @@ def sections_of(rule: KindRule, side: Side) -> tuple[str, ...]:
 
 
 def _renamed(
-    rule: KindRule, side: Side, shape: Shape, doc: Doc, shown: dict[str, str], unknown: list[str]
+    rule: KindRule, side: Side, shape: LearnedSchema, doc: Doc, shown: dict[str, str], unknown: list[str]
 ) -> list[Finding]:
     """Find missing fields whose value may have moved to a new path.
 
@@ -156,21 +158,24 @@ def _renamed(
     missing = [
         field
         for field in rule.fields
-        if not field.rows and (at := places_of(field, side)) and shape.share(at) and not set(at) & set(shown)
+        if not field.rows
+        and (at := source_paths(field, side))
+        and shape.share(at)
+        and not set(at) & set(shown)
     ]
     for to in unknown:
         rated = [
             (score, field)
             for field in missing
             if (score := likeness(field, side, to, wire_at(doc, to))) > 0
-            and (score >= 1.0 + ALIKE or shape.share(places_of(field, side)) > EXPECTED)
+            and (score >= 1.0 + ALIKE or shape.share(source_paths(field, side)) > EXPECTED)
         ]
         if rated:
             field = max(rated, key=lambda pair: pair[0])[1]
             missing.remove(field)
             findings.append(
                 Finding(
-                    what="renamed", risk="breaking", field=field.name, at=places_of(field, side)[0], to=to
+                    what="renamed", risk="breaking", field=field.name, at=source_paths(field, side)[0], to=to
                 )
             )
     return findings
@@ -181,7 +186,7 @@ def likeness(field: RowField, side: Side, to: str, wire: Any) -> float:
     lens = lens_of(field, side)
     if lens is None or not reads(lens, wire):
         return 0.0
-    names = [at.rpartition(".")[2].lower() for at in places_of(field, side)]
+    names = [at.rpartition(".")[2].lower() for at in source_paths(field, side)]
     similarity = max(SequenceMatcher(None, name, to.rpartition(".")[2].lower()).ratio() for name in names)
     if not field.codes and (lens.canon in _LOOSE or field.words):
         return similarity if similarity >= ALIKE else 0.0
@@ -220,12 +225,12 @@ def lacking(rule: KindRule, side: Side, profile: Profile, told: Hashable) -> fro
         profile.lacking[told] = frozenset(
             field.name
             for field in (rule.fields if shape.records >= LEARNED else ())
-            if not field.rows and (at := places_of(field, side)) and _is_missing(shape, at, shown)
+            if not field.rows and (at := source_paths(field, side)) and _is_missing(shape, at, shown)
         )
     return profile.lacking[told]
 
 
-def _is_missing(shape: Shape, at: tuple[str, ...], shown: set[str]) -> bool:
+def _is_missing(shape: LearnedSchema, at: tuple[str, ...], shown: set[str]) -> bool:
     """Return whether an expected field is missing or is present only at a rarely used alternative path."""
     if at[0] in shown or shape.share(at) <= EXPECTED:
         return False
@@ -245,7 +250,7 @@ def is_lost(share: float, run: int, *, always: bool = False) -> bool:
     return probability < (HARD_DOUBT if sometimes_omitted else DOUBT)
 
 
-def places_of(field: RowField, side: Side) -> tuple[str, ...]:
+def source_paths(field: RowField, side: Side) -> tuple[str, ...]:
     """Return the paths from which a field is read, except those with row selectors."""
     place = field.place(side)
     if place is None:

@@ -36,7 +36,7 @@ class Leaf(msgspec.Struct):
     types: dict[str, int] = {}
 
 
-class Shape(msgspec.Struct):
+class LearnedSchema(msgspec.Struct):
     """The learned schema of one kind in one system."""
 
     records: int = 0
@@ -103,8 +103,8 @@ def places(doc: Doc, above: str = "") -> dict[str, str]:
 class Profile:
     """The schema learner for one kind in one system. `fresh` has the counts not yet added to `shape`."""
 
-    def __init__(self, shape: Shape | None = None) -> None:
-        self.shape = shape or Shape(0, {})
+    def __init__(self, shape: LearnedSchema | None = None) -> None:
+        self.shape = shape or LearnedSchema(0, {})
         self.fresh: Counter[Hashable] = Counter()
         self.known: dict[Hashable, dict[str, str]] = {}
         self.lacking: dict[Hashable, frozenset[str]] = {}  # expected fields that each signature is missing

@@ -61,7 +61,7 @@ TRIES = 12
 """The maximum number of attempts for a unit of work that conflicts with other transactions."""
 SAME_KEY_TRIES = 4
 """A unique violation on this attempt is treated as a bug rather than as contention."""
-PATIENCE = 30.0
+RECONNECT_TIMEOUT_SECONDS = 30.0
 """The number of seconds to wait for an unavailable server, for example during a restart."""
 STANDBY_TIMEOUT_SECONDS = 10.0
 """How long a withdrawal or erasure waits for asynchronous standbys."""
@@ -88,7 +88,7 @@ class PostgresqlDatabase(Database):
         url: str,
         password: str | None = None,
         *,
-        patience: float = PATIENCE,
+        patience: float = RECONNECT_TIMEOUT_SECONDS,
         silence: float = SILENT_SECONDS,
     ) -> None:
         self._writing, self._reading = (

@@ -9,7 +9,7 @@ from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.rows import insert_returning_id, put
 from medmost.store.transaction import Transaction, lock_exclusive
 
-Act = Literal["book", "cancel"]
+BookingAction = Literal["book", "cancel"]
 
 
 class CallOutcome(StrEnum):
@@ -28,7 +28,7 @@ class OpenCall(NamedTuple):
 
     id: int
     pair: int
-    act: Act
+    act: BookingAction
 
 
 # ---------------------------------------------------------------- sessions
@@ -47,7 +47,7 @@ def policy_of(tx: Transaction, session: bytes, now: float) -> int | None:
 
 
 # ---------------------------------------------------------------- calls
-def start_call(tx: Transaction, pair: int, act: Act, now: float, until: float) -> int:
+def start_call(tx: Transaction, pair: int, act: BookingAction, now: float, until: float) -> int:
     """Record a new call and return its ID."""
     lock_exclusive(tx)
     return insert_returning_id(tx, "booking", pair=pair, act=act, at=now, until=until)

@@ -14,7 +14,7 @@ MERGE_WINDOW_SECONDS = 3600.0
 """The maximum number of seconds between identical instantaneous events that count as one incident."""
 
 
-class Trouble(msgspec.Struct, frozen=True):
+class StoredIncident(msgspec.Struct, frozen=True):
     """An incident.
 
     Attributes:
@@ -58,7 +58,7 @@ def record_event(tx: Transaction, at: float, event: str, system: str, kind: str,
     insert(tx, "trouble", event=event, system=system, kind=kind, code=code, since=at, until=until, count=1)
 
 
-def since(tx: Transaction, moment: float, limit: int) -> list[Trouble]:
+def since(tx: Transaction, moment: float, limit: int) -> list[StoredIncident]:
     """Return the incidents that were ongoing at or after `moment`, newest first."""
     clauses = "WHERE until IS NULL OR until >= ? ORDER BY since DESC LIMIT ?"
-    return select_rows(tx, Trouble, "trouble", clauses, (moment, limit))
+    return select_rows(tx, StoredIncident, "trouble", clauses, (moment, limit))

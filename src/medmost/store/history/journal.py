@@ -78,7 +78,7 @@ def append(
     )
 
 
-class Place(NamedTuple):
+class JournalPosition(NamedTuple):
     """A position in the journal, in chronological order.
 
     `done` is the number of pairs of the next entry that have already been processed.
@@ -90,7 +90,9 @@ class Place(NamedTuple):
     done: int = 0
 
 
-def pairs_after(tx: Transaction, position: Place, until: float, limit: int) -> tuple[set[int], Place | None]:
+def pairs_after(
+    tx: Transaction, position: JournalPosition, until: float, limit: int
+) -> tuple[set[int], JournalPosition | None]:
     """Return the pairs that were changed by the entries after `position`, up to the time `until`.
 
     Returns:
@@ -110,7 +112,7 @@ def pairs_after(tx: Transaction, position: Place, until: float, limit: int) -> t
             pair_ids.update(entry_pairs[:remaining])
             if len(entry_pairs) > remaining:
                 return pair_ids, position._replace(done=position.done + remaining)
-            position = Place(at, writer, seq)
+            position = JournalPosition(at, writer, seq)
         if len(entries) < ENTRIES:
             return pair_ids, None
 

@@ -181,10 +181,10 @@ class ConflictFilter(msgspec.Struct, frozen=True, kw_only=True):
     kinds: Sequence[str] = ()
     field: str = ""
     order: str = "oldest"
-    narrowing: RecordFilter = NO_FILTER
+    record_filter: RecordFilter = NO_FILTER
 
     def where(self) -> tuple[str, list[Any]]:
-        conditions, values = self.narrowing.where("pair", "opened_at")
+        conditions, values = self.record_filter.where("pair", "opened_at")
         kind_filter = f"AND kind IN ({','.join('?' * len(self.kinds))}) " if self.kinds else ""
         field_filter = "AND field = ? " if self.field else ""
         filter_values = [*self.kinds, *([self.field] if self.field else [])]
@@ -223,7 +223,7 @@ def count_matching(tx: Transaction, choice: ConflictFilter) -> int:
 
     Rows are counted only for a filter by field, clinic, patient or age. Other totals are precomputed.
     """
-    if not choice.field and choice.narrowing.matches_all:
+    if not choice.field and choice.record_filter.matches_all:
         return count(tx, choice.state, choice.kinds)
     where, values = choice.where()
     return int(tx.execute(f"SELECT COUNT(*) FROM conflict WHERE {where}", values).fetchone()[0])  # noqa: S608  # values are bound parameters

@@ -76,26 +76,26 @@ def list_dead(
     after: int = 0,
     limit: int | None = None,
     kinds: Sequence[str] = (),
-    narrowing: RecordFilter = NO_FILTER,
+    record_filter: RecordFilter = NO_FILTER,
 ) -> list[Delivery]:
     """Return up to `limit` dead deliveries with pair IDs above `after`, ordered by pair and side.
 
     An empty `kinds` matches all kinds.
     """
-    where, values = _dead_filter(kinds, narrowing)
+    where, values = _dead_filter(kinds, record_filter)
     query = f"SELECT {COLUMNS} FROM delivery WHERE {where}AND pair > ? ORDER BY pair, side"  # noqa: S608  # values are bound parameters
     values = [*values, after]
     rows = tx.execute(query, values) if limit is None else tx.execute(f"{query} LIMIT ?", [*values, limit])
     return [_from_row(row) for row in rows]
 
 
-def count_dead(tx: Transaction, kinds: Sequence[str] = (), narrowing: RecordFilter = NO_FILTER) -> int:
-    where, values = _dead_filter(kinds, narrowing)
+def count_dead(tx: Transaction, kinds: Sequence[str] = (), record_filter: RecordFilter = NO_FILTER) -> int:
+    where, values = _dead_filter(kinds, record_filter)
     return int(tx.execute(f"SELECT COUNT(*) FROM delivery WHERE {where}", values).fetchone()[0])  # noqa: S608  # values are bound parameters
 
 
-def _dead_filter(kinds: Sequence[str], narrowing: RecordFilter) -> tuple[str, list[Any]]:
-    where, values = narrowing.where("pair", "first_at")
+def _dead_filter(kinds: Sequence[str], record_filter: RecordFilter) -> tuple[str, list[Any]]:
+    where, values = record_filter.where("pair", "first_at")
     kind_filter = f"AND kind IN ({','.join('?' * len(kinds))}) " if kinds else ""
     return f"state = 'dead' {kind_filter}{where}", [*kinds, *values]
 

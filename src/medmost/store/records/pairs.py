@@ -249,7 +249,7 @@ def ids_in_states(
     states: Sequence[str],
     limit: int,
     after: int = 0,
-    narrowing: RecordFilter = NO_FILTER,
+    record_filter: RecordFilter = NO_FILTER,
     also: str = "",
 ) -> list[int]:
     """Return the IDs above `after` of pairs with the given kinds and states, oldest first.
@@ -258,7 +258,7 @@ def ids_in_states(
     subquery, which reads the index in order. With a single query, SQLite would sort all matching rows for
     every page.
     """
-    where, values = narrowing.where("id")
+    where, values = record_filter.where("id")
     subquery = (
         f"SELECT id FROM pair WHERE kind = ? AND state = ? AND id > ? {where} {also} ORDER BY id LIMIT ?"  # noqa: S608  # interpolates only constants
     )

@@ -54,7 +54,7 @@ class Engine:
         context: Context,
         database: Database,
         systems: Mapping[Side, System],
-        bell: Wakeup,
+        wakeup: Wakeup,
         pace: PollInterval,
         *,
         in_flight: int = 64,
@@ -66,27 +66,27 @@ class Engine:
         queue: Queue | None = None,
         leaders: Leaders | None = None,
     ) -> None:
-        self.context, self.database, self.systems, self.bell = context, database, systems, bell
+        self.context, self.database, self.systems, self.wakeup = context, database, systems, wakeup
         self.leaders = leaders or Leaders(context.clock, context.writer, database)
-        self.pollers = {side: Poller(context, database, system, bell) for side, system in systems.items()}
+        self.pollers = {side: Poller(context, database, system, wakeup) for side, system in systems.items()}
         self.deliverers = {
             side: Deliverer(
                 context,
                 database,
                 system,
-                bell,
+                wakeup,
                 in_flight=in_flight,
                 told=told,
-                feed=None if queue is None else BrokerFeed(context, queue, side, bell),
+                feed=None if queue is None else BrokerFeed(context, queue, side, wakeup),
             )
             for side, system in systems.items()
         }
-        self.relay = None if queue is None else Relay(context, database, queue, bell)
+        self.relay = None if queue is None else Relay(context, database, queue, wakeup)
         self.count_pass = count_pass
         self.schedule = Schedule(context, pace)
         self.next_poll = self.schedule.next_poll
         self.freshness = Freshness(context, database, pace, alarm)
-        self.presence = OutageMonitor(context, database, systems, bell, self._resume, subscribe)
+        self.presence = OutageMonitor(context, database, systems, wakeup, self._resume, subscribe)
         self.reachable = self.presence.reachable
         self.pending_reads = context.watch.to_read
         self._clock_monitor = ClockMonitor(
@@ -127,7 +127,7 @@ class Engine:
     async def _wake_on_stop(self, stop: asyncio.Event) -> None:
         """Wake the sleeping loops when `stop` is set, because a polling loop can sleep for up to a minute."""
         await stop.wait()
-        self.bell.ring(
+        self.wakeup.ring(
             *(f"{topic}.{side}" for topic in ("deliver", "relay", "poll", "watch") for side in BOTH)
         )
 
@@ -162,7 +162,7 @@ class Engine:
                 min_remaining, deadline = remaining, self.context.clock.now() + self.context.patience
             elif self.context.clock.now() > deadline:
                 return False
-            await self.bell.wait("quiet", 0.1)
+            await self.wakeup.wait("quiet", 0.1)
         return True
 
     def _count_sendable(self, tx: Transaction, states: Sequence[str] = ("due", "in_flight")) -> int:
@@ -235,17 +235,17 @@ class Engine:
                     overloaded = self.systems[side].health().overloaded
                     self.schedule.after(side, kind, result.error, overloaded, reachable=self.reachable[side])
             wait_seconds = self.schedule.wait(side) if may_poll else STANDBY_SECONDS
-            await self.bell.wait(f"poll.{side}", max(0.05, min(wait_seconds, 60.0)))
+            await self.wakeup.wait(f"poll.{side}", max(0.05, min(wait_seconds, 60.0)))
 
     def poll_now(self, side: Side, kinds: list[str] | None = None) -> None:
         self.schedule.make_due(side, kinds)
-        self.bell.ring(f"poll.{side}")
+        self.wakeup.ring(f"poll.{side}")
 
     async def _resume(self, side: Side) -> None:
         """Resume polling and delivery immediately after a system becomes available again."""
         self.schedule.after_outage(side)
         self.pollers[side].resting.clear()
-        self.bell.ring(f"poll.{side}", f"deliver.{side}")
+        self.wakeup.ring(f"poll.{side}", f"deliver.{side}")
         await self._read_pending_records(side)
 
     async def _watch_loop(self, side: Side, stop: asyncio.Event) -> None:
@@ -254,7 +254,7 @@ class Engine:
             await self.presence.look(side)
             if side in self.pending_reads and self.reachable[side]:
                 await self._read_pending_records(side)
-            await self.bell.wait(f"watch.{side}", WATCH_SECONDS)
+            await self.wakeup.wait(f"watch.{side}", WATCH_SECONDS)
 
     # ------------------------------------------------------------ housekeeping
     async def _housekeeping_loop(self, stop: asyncio.Event, *, may_lead: bool) -> None:
@@ -272,7 +272,7 @@ class Engine:
                 await housekeeping.run_housekeeping(self.context, self.database, leader)
             await self._environment_guard.look()
             if is_leader and await self.freshness.look(self.presence.since()):
-                self.bell.ring("notify")
+                self.wakeup.ring("notify")
             for side in BOTH if is_leader else ():
                 await self._read_pending_records(side)
             try:

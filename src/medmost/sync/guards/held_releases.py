@@ -15,7 +15,7 @@ from medmost.domain.states import Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.history import journal
-from medmost.store.history.journal import Place
+from medmost.store.history.journal import JournalPosition
 from medmost.store.records import conflicts, wakeups
 from medmost.store.transaction import Transaction, query_in
 from medmost.sync.pairs.context import Context
@@ -36,7 +36,7 @@ class Task(msgspec.Struct, frozen=True):
     side: Side
     kind: str
     field: str
-    after: Place
+    after: JournalPosition
     until: float
 
 
@@ -51,7 +51,7 @@ def start_release(work: UnitOfWork, side: Side, kind: str, field: str, since: fl
 
     `since` is the earliest time at which records may have arrived without the field.
     """
-    if remaining := _process_batch(work, Task(side, kind, field, Place(since), work.now)):
+    if remaining := _process_batch(work, Task(side, kind, field, JournalPosition(since), work.now)):
         _save_tasks(work.tx, [*tasks(work.tx), remaining])
     _finish(work, side, kind)
 

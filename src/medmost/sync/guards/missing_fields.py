@@ -11,14 +11,14 @@ the empty value is propagated. If enough consecutive records omit the field, it 
 from __future__ import annotations
 
 from medmost.domain.record import BOTH, Side
-from medmost.mapping.drift.profile import NULL, Shape
+from medmost.mapping.drift.profile import NULL, LearnedSchema
 from medmost.store.controls import drift
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.schema_profiles import SchemaWatch, SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def always_had_value(shape: Shape, places: tuple[str, ...]) -> bool:
+def always_had_value(shape: LearnedSchema, places: tuple[str, ...]) -> bool:
     """Return whether every record in the learned schema had a value at one of these paths."""
     leaves = [shape.leaves[path] for path in places if path in shape.leaves]
     return any(leaf.seen >= shape.records and NULL not in leaf.types for leaf in leaves)

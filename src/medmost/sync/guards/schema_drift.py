@@ -26,12 +26,12 @@ from medmost.mapping.drift.classify import (
     lacking,
     look,
     look_at_types,
-    places_of,
+    source_paths,
     unknown_places,
 )
 from medmost.mapping.drift.cleared_fields import Emptyings
 from medmost.mapping.drift.lost_values import ROWS, Loss, losses, lost_member, value_at
-from medmost.mapping.drift.profile import Profile, Shape, places
+from medmost.mapping.drift.profile import LearnedSchema, Profile, places
 from medmost.mapping.language import FieldRule, KindRule
 from medmost.mapping.preview import wire_at
 from medmost.store.controls import drift
@@ -51,7 +51,7 @@ MAX_TRACKED_REFS = 20
 """Maximum number of records that lost a field and are read again to check whether it has returned."""
 RELEASE_STREAK_THRESHOLD = 3
 """Number of consecutive distinct records that must contain a held field before it is released."""
-_decode = msgspec.json.Decoder(Shape).decode
+_decode = msgspec.json.Decoder(LearnedSchema).decode
 _ROW = re.compile(r"(\w+)\[(\d+)\]\.(\w+)")
 
 
@@ -161,13 +161,15 @@ def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObser
     }
     for field in lost:
         rule = _rule(work, observation.kind, field)
-        if field in held or rule.rows or not places_of(rule, observation.side):
+        if field in held or rule.rows or not source_paths(rule, observation.side):
             continue
         if field in moved:  # the system stores the written value under another name
             _classify_loss(work, where, mapped, moved[field])
             continue
         refs = work.context.watch.doubts.setdefault((*where, field), set())
-        if not refs and not missing_fields.always_had_value(profile.shape, places_of(rule, observation.side)):
+        if not refs and not missing_fields.always_had_value(
+            profile.shape, source_paths(rule, observation.side)
+        ):
             profile.shape.asked.append(field)
         refs.add(observation.ref)
         # The value disappeared through medmost's own write, so no user cleared it.
@@ -365,7 +367,7 @@ def _count_missing(
         if not refs or (field not in missing_from_all and _any_has_value(work, page, field)):
             # An optional field that is absent from new records is not evidence of drift.
             continue
-        always_present = missing_fields.always_had_value(profile.shape, places_of(rule, side))
+        always_present = missing_fields.always_had_value(profile.shape, source_paths(rule, side))
         if field in refs_by_field or always_present:
             first = not watch.doubts.get((side, kind, field))
             watch.doubts.setdefault((side, kind, field), set()).update(refs)
@@ -402,14 +404,14 @@ def _count_absence(
     key: tuple[Side, str, str] = (*where, rule.name)
     streak = work.context.watch.lacking.setdefault(key, set())
     streak.update(refs)
-    share = profile.shape.share(places_of(rule, where[0]))
+    share = profile.shape.share(source_paths(rule, where[0]))
     if is_lost(share, len(streak), always=key in work.context.watch.doubts):
         record_finding(work, where, _missing_field_finding(rule, where[0], last))
 
 
 def _any_has_value(work: UnitOfWork, page: list[MappedObservation], field: str) -> bool:
     """Return whether any record has a value for the field. Invalid values count, but whitespace does not."""
-    paths = places_of(_rule(work, page[0].observation.kind, field), page[0].observation.side)
+    paths = source_paths(_rule(work, page[0].observation.kind, field), page[0].observation.side)
     return any(
         wire_at(mapped.observation.doc, path) is not None
         for mapped in page
@@ -420,7 +422,7 @@ def _any_has_value(work: UnitOfWork, page: list[MappedObservation], field: str) 
 
 def _missing_field_finding(rule: FieldRule, side: Side, last: MappedObservation) -> Finding:
     """Return a `renamed` finding if the field is at one of its alternative paths, or a `lost` finding."""
-    path, *alternatives = places_of(rule, side)
+    path, *alternatives = source_paths(rule, side)
     new_path = next(
         (
             alternative
@@ -462,9 +464,9 @@ def _report_invalid(
     work: UnitOfWork, where: SideKind, rule: KindRule, mapped: MappedObservation, problem: Problem
 ) -> None:
     field = next((field for field in rule.fields if field.name == problem.field), None)
-    if field is None or not places_of(field, where[0]):
+    if field is None or not source_paths(field, where[0]):
         return
-    path = places_of(field, where[0])[0]
+    path = source_paths(field, where[0])[0]
     drift_type, formats = (
         ("code", ()) if problem.reason == "unknown_code" else ("format", _formats(field, where, mapped, path))
     )

@@ -71,8 +71,8 @@ class PollResult(msgspec.Struct):
 class Poller:
     """A reader that polls one system for changes, one kind at a time."""
 
-    def __init__(self, context: Context, database: Database, system: System, bell: Wakeup) -> None:
-        self.context, self.database, self.system, self.bell = context, database, system, bell
+    def __init__(self, context: Context, database: Database, system: System, wakeup: Wakeup) -> None:
+        self.context, self.database, self.system, self.wakeup = context, database, system, wakeup
         self.side: Side = system.side
         self.resting = ReadBackoff(context)
 
@@ -150,7 +150,7 @@ class Poller:
                 on_progress=on_progress,
             )
         if await self._write(leads, partial(self._finish_cycle, kind=kind, listed=result.live, known=known)):
-            self.bell.ring(*delivery_topics([self.side]))
+            self.wakeup.ring(*delivery_topics([self.side]))
 
     async def _write(self, leads: Leadership, work: Work[T]) -> T:
         """Run a write transaction if this process holds the lease, or raise `PollLeaseLost`.
@@ -212,7 +212,7 @@ class Poller:
             result.live += page.unchanged + sum(not observation.gone for observation in page.observations)
             result.new += ingested.number
             on_progress(result.read, page.total)
-            self.bell.ring(*delivery_topics(ingested.owed))
+            self.wakeup.ring(*delivery_topics(ingested.owed))
 
     async def _unchanged(self, kind: str, versions: Mapping[str, int]) -> set[str]:
         """Return the IDs of listed records that can be skipped because they are in sync at this version.
@@ -252,7 +252,7 @@ class Poller:
                 partial(ingest_mapped, context=self.context, seen=records, act=READ)
             )
             new_count += ingested.number
-            self.bell.ring(*delivery_topics(ingested.owed))
+            self.wakeup.ring(*delivery_topics(ingested.owed))
             errors = {
                 ref: response
                 for ref, response in zip(batch, responses, strict=True)

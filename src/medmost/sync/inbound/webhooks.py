@@ -68,9 +68,9 @@ class Receiver:
     """The webhook receiver for one system. Concurrent webhooks are batched into one transaction."""
 
     def __init__(
-        self, context: Context, database: Database, system: System, bell: Wakeup, secret: str
+        self, context: Context, database: Database, system: System, wakeup: Wakeup, secret: str
     ) -> None:
-        self.context, self.database, self.system, self.bell = context, database, system, bell
+        self.context, self.database, self.system, self.wakeup = context, database, system, wakeup
         self._verifiers = [(Webhook(secret), math.inf)]
         """The accepted signing secrets with their expiration times, newest first."""
         self._batcher = Batcher(self._process_batch)
@@ -163,7 +163,7 @@ class Receiver:
 
     async def _process_batch(self, webhooks: Sequence[_WebhookEvent]) -> list[Verdict | None]:
         verdicts, ingested = await self.database.write(lambda tx: self._ingest_batch(tx, webhooks))
-        self.bell.ring(*delivery_topics(ingested.owed))
+        self.wakeup.ring(*delivery_topics(ingested.owed))
         return verdicts
 
     def _ingest_batch(

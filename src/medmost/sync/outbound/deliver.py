@@ -44,20 +44,20 @@ class Deliverer:
         context: Context,
         database: Database,
         system: System,
-        bell: Wakeup,
+        wakeup: Wakeup,
         *,
         in_flight: int = 64,
         told: Callable[[list[Outcome]], None] = lambda _: None,
         feed: BrokerFeed | None = None,
     ) -> None:
-        self.context, self.database, self.system, self.bell = context, database, system, bell
+        self.context, self.database, self.system, self.wakeup = context, database, system, wakeup
         self.side: Side = system.side
         self.topic = f"deliver.{self.side}"
         self._slots = SendSlots(in_flight)
         self._commit_batch_size = in_flight // 2  # enough results to commit without waiting
         self._schema_check = SchemaCheck(system, context.clock.now)
         self._result_topic = f"landed.{self.side}"
-        bell.forward(self._result_topic, self.topic)
+        wakeup.forward(self._result_topic, self.topic)
         self._on_results = told
         self._feed = feed
         self._feed_running = False  # one-time runs do not start the feed and claim from the database
@@ -73,9 +73,9 @@ class Deliverer:
         self._feed_running = feed_task is not None
         try:
             while not stop.is_set():
-                self.bell.reset(self.topic)
+                self.wakeup.reset(self.topic)
                 if not await self._commit_and_dispatch():
-                    await self.bell.wait(self.topic, IDLE_SECONDS)  # a new result also ends the wait
+                    await self.wakeup.wait(self.topic, IDLE_SECONDS)  # a new result also ends the wait
                 if feed_task is not None and feed_task.done() and not stop.is_set():
                     feed_task.result()  # the feed ended before `stop`, which is a bug, so raise its error
         finally:
@@ -128,7 +128,7 @@ class Deliverer:
         """Clean up after a request. An exception indicates a bug and is raised by the next iteration."""
         self._in_flight.discard(task)
         self._dispatch()
-        self.bell.ring(self._result_topic)
+        self.wakeup.ring(self._result_topic)
         if not task.cancelled() and task.exception() is not None:
             self._task_error = task.exception()
 
@@ -216,7 +216,7 @@ class Deliverer:
             if results:
                 self._on_results(results)
             if self.side.other in due_sides:  # this side has just claimed, so it needs no wake-up
-                self.bell.ring(f"deliver.{self.side.other}")
+                self.wakeup.ring(f"deliver.{self.side.other}")
             return claimed._replace(more=claimed.more or acknowledged)
 
     def _claim_filter(self, capacity: int) -> ClaimFilter | None:

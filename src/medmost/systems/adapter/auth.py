@@ -11,7 +11,7 @@ import msgspec
 
 from medmost.systems.adapter.calls import HEADER
 from medmost.systems.adapter.definition.language import Login, SystemFile
-from medmost.systems.adapter.paths import place_reader
+from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.templates import filled_all, filled_body
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient, SystemResponse, encode_json
@@ -116,7 +116,7 @@ def obtain_by_call(login: Login, http: HttpClient, settings: EmiasSettings) -> O
         token_path = (login.token if login.by == "session" else "access_token") or ""
         if token_path.startswith(HEADER):
             return _grant(login, response, response.headers.get(token_path.removeprefix(HEADER)))
-        return _grant(login, response, place_reader(token_path)(response.object()))
+        return _grant(login, response, path_reader(token_path)(response.object()))
 
     return obtain
 
@@ -146,7 +146,7 @@ def _cookie(name: str, headers: Mapping[str, str]) -> str | None:
 def _grant(login: Login, response: SystemResponse, token: Any) -> Grant:
     """Return the token and its lifetime, using the default if the response does not specify one."""
     lifetime_path = login.seconds if login.by == "session" else "expires_in"
-    seconds = None if lifetime_path is None else place_reader(lifetime_path)(response.object())
+    seconds = None if lifetime_path is None else path_reader(lifetime_path)(response.object())
     value = str(token) if isinstance(token, str | int) else ""
     if not value:
         raise invalid_response_error(

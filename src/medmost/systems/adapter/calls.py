@@ -10,7 +10,7 @@ from urllib.parse import unquote, urlencode
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Side
 from medmost.systems.adapter.definition.language import (
-    WHOLE,
+    ROOT_PATH,
     Body,
     Bulk,
     FindByKey,
@@ -18,7 +18,7 @@ from medmost.systems.adapter.definition.language import (
     Request,
     SystemFile,
 )
-from medmost.systems.adapter.paths import place_reader, sign_reader
+from medmost.systems.adapter.paths import path_reader, sign_reader
 from medmost.systems.adapter.templates import Values, filled_all, filled_body, names_in
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.http.client import (
@@ -55,7 +55,7 @@ class Requests:
             200,
             *(entry for entry in system.list.empty if isinstance(entry, int) and entry < 600),
         )
-        self._id = place_reader(system.record.id_at)
+        self._id = path_reader(system.record.id_at)
         skip = system.list.skip
         self._skipped = sign_reader(skip) if skip is not None else None
         pages = system.list.pages
@@ -122,7 +122,7 @@ class Requests:
             content_type=self._system.accepts,
             ok=(200, 207),
         )
-        results = place_reader(words.answers)((await self._http.call(call)).object())
+        results = path_reader(words.answers)((await self._http.call(call)).object())
         if not isinstance(results, list) or len(results) != len(writes):
             raise invalid_response_error(
                 self.side, "not every write is answered", "ответ есть не на каждую запись"
@@ -131,13 +131,13 @@ class Requests:
 
     def _one_of_many(self, config: Bulk, item: Any) -> SystemResponse:
         """Convert one item of a bulk response to the response of an individual write."""
-        status = place_reader(config.status)(item)
+        status = path_reader(config.status)(item)
         if not isinstance(status, int):
             return SystemResponse(self.side, 500, {}, b"")  # the outcome is unknown until a read-back
         if status < HTTP_ERRORS:
-            body = place_reader(config.record)(item)
+            body = path_reader(config.record)(item)
         else:
-            body = item if config.refusal is None else place_reader(config.refusal)(item)
+            body = item if config.refusal is None else path_reader(config.refusal)(item)
         return SystemResponse(self.side, status, {}, b"" if body is None else encode_json(body))
 
     def record_of(self, kind: str, answer: SystemResponse) -> Any:
@@ -209,10 +209,10 @@ class Requests:
             return SystemResponse(self.side, NO_CONTENT, {}, b"")
 
     def page_of(self, answer: SystemResponse) -> Doc:
-        """Return the response body with the configured headers added. A bare list is stored under `WHOLE`."""
+        """Return the response body with the configured headers. A bare list is stored under `ROOT_PATH`."""
         found_nothing = answer.status != 200  # the status is listed in `list.empty`
         data = [] if found_nothing else answer.object_or_list()
-        return self.with_headers({WHOLE: data} if isinstance(data, list) else data, answer)
+        return self.with_headers({ROOT_PATH: data} if isinstance(data, list) else data, answer)
 
     def with_headers(self, page: Doc, answer: SystemResponse) -> Doc:
         """Return the page with the headers that the definition refers to added as members."""
@@ -222,10 +222,10 @@ class Requests:
 
     def rows(self, kind: str, page: Doc, items: str, record: str | None) -> list[Any]:
         """Return the records of a page. Raises Transient MM-SYS-PAGE if it has no record list."""
-        found_nothing = page.get(WHOLE) == []
-        rows = page.get(WHOLE) if items == WHOLE or found_nothing else self._reader(kind, items)(page)
+        found_nothing = page.get(ROOT_PATH) == []
+        rows = page.get(ROOT_PATH) if items == ROOT_PATH or found_nothing else self._reader(kind, items)(page)
         if isinstance(rows, dict):  # rows indexed by key, or a single row
-            row = rows if record is None else place_reader(record)(rows)
+            row = rows if record is None else path_reader(record)(rows)
             is_single = isinstance(row, dict) and self._id(row) is not None
             rows = [rows] if is_single else [*rows.values()]
         if rows is None and self._system.list.record is not None:
@@ -236,12 +236,12 @@ class Requests:
             )
         if self._skipped is not None:
             rows = [row for row in rows if not self._skipped(row)]
-        return rows if record is None else [place_reader(record)(row) for row in rows]
+        return rows if record is None else [path_reader(record)(row) for row in rows]
 
     def found(self, kind: str, page: Doc, items: str | None) -> list[Any]:
         """Return the search results as a list, whether the response has many records, one or none."""
         listed = self._system.list
-        if items is not None and items != WHOLE:
+        if items is not None and items != ROOT_PATH:
             record = self._reader(kind, items)(page)
             if record is None or isinstance(record, dict):
                 return [record] if record else []
@@ -283,7 +283,7 @@ class Requests:
         return {**values, "collection": self._names[kind], "session": TOKEN_PLACEHOLDER}
 
     def _reader(self, kind: str, place: str) -> Any:
-        return place_reader(place.replace("{collection}", self._names[kind]))
+        return path_reader(place.replace("{collection}", self._names[kind]))
 
 
 def _form_fields(name: str, value: Any) -> Iterator[tuple[str, str]]:
@@ -304,6 +304,6 @@ def _filled_path(route: str, values: Values) -> str:
 
 def _key_members(members: Mapping[str, str], natural: Doc) -> dict[str, Any]:
     """Return the search key members for which the record has values."""
-    values = {name: place_reader(name)(natural) for text in members.values() for name in names_in(text)}
+    values = {name: path_reader(name)(natural) for text in members.values() for name in names_in(text)}
     filled: dict[str, Any] = filled_body(dict(members), values)
     return filled

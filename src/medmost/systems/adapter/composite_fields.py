@@ -12,7 +12,7 @@ from typing import Any
 from medmost.domain.record import Doc, Side
 from medmost.domain.values import path_writer
 from medmost.systems.adapter.definition.language import DividedTime, Sign, SystemFile
-from medmost.systems.adapter.paths import keys_at, place_reader, sign_reader
+from medmost.systems.adapter.paths import keys_at, path_reader, sign_reader
 from medmost.systems.error_mapping import RemoteError, rejection_error
 
 
@@ -49,7 +49,7 @@ class MadeMembers:
 
 def _join_time(config: DividedTime, doc: Doc) -> str:
     """Join the date and time into one string, adding a leading zero to the hour if needed."""
-    day, hour = (place_reader(path)(doc) for path in (config.date, config.time))
+    day, hour = (path_reader(path)(doc) for path in (config.date, config.time))
     if not isinstance(day, str) or not isinstance(hour, str):
         return day if isinstance(day, str) else ""
     return f"{day} {'0' if hour[1:2] == ':' else ''}{hour}".strip()

@@ -15,7 +15,7 @@ from medmost.domain.values import path_writer
 from medmost.systems.adapter.calls import Requests
 from medmost.systems.adapter.composite_fields import MadeMembers
 from medmost.systems.adapter.definition.language import NamedRecord
-from medmost.systems.adapter.paths import keys_at, place_reader
+from medmost.systems.adapter.paths import keys_at, path_reader
 from medmost.systems.adapter.record import ADDED, RecordForm
 from medmost.systems.contract import Page
 from medmost.systems.error_mapping import RemoteError, rejection_error
@@ -63,7 +63,7 @@ class NamedRecords:
     async def shown(self, docs: list[Any], until: float) -> list[Any]:
         """Add the numbers of the referenced records to the documents, and return the documents."""
         for name, config in self._configs.items():
-            reader = place_reader(config.id)
+            reader = path_reader(config.id)
             refs = [self._ref(reader(doc)) if isinstance(doc, dict) else None for doc in docs]
             unique_refs = sorted({ref for ref in refs if ref is not None})
             resolved = await asyncio.gather(*(self._number(name, ref, until) for ref in unique_refs))
@@ -149,7 +149,7 @@ class NamedRecords:
                         self._cache_number(name, observation.ref, observation.doc)
 
     def _cache_number(self, name: str, ref: str, doc: Doc | None) -> str | None:
-        value = place_reader(self._configs[name].shows)(doc)
+        value = path_reader(self._configs[name].shows)(doc)
         number = str(value) if isinstance(value, str | int) and value != "" else None
         self._known[name].numbers[ref] = number, self._now()
         return number

@@ -13,7 +13,7 @@ Value = str | int | bool
 Values = Mapping[str, Value | tuple[Value, ...]]
 """A map from a path to its expected value, or to a tuple of alternatives."""
 ReaderAt = Callable[[str], Callable[[Any], Any]]
-"""A factory for path readers, such as `place_reader`."""
+"""A factory for path readers, such as `path_reader`."""
 
 
 @cache
@@ -23,7 +23,7 @@ def keys_at(place: str) -> Keys:
 
 
 @cache
-def place_reader(place: str) -> Callable[[Any], Any]:
+def path_reader(place: str) -> Callable[[Any], Any]:
     """Return a function that reads a path from a document, or returns None if it is missing."""
     keys = keys_at(place)
     if len(keys) == 1 and isinstance(keys[0], str):
@@ -54,7 +54,7 @@ def _read_dotted_keys(doc: Any, names: tuple[str, ...]) -> Any:
     return next((value for value in found if value is not None), None)
 
 
-def holds(doc: Any, values: Values, reader_at: ReaderAt = place_reader) -> bool:
+def holds(doc: Any, values: Values, reader_at: ReaderAt = path_reader) -> bool:
     """Return whether the document has all of the expected values."""
     return all(
         reader_at(place)(doc) in (value if isinstance(value, tuple) else (value,))
@@ -62,6 +62,6 @@ def holds(doc: Any, values: Values, reader_at: ReaderAt = place_reader) -> bool:
     )
 
 
-def sign_reader(sign: str | Values, reader_at: ReaderAt = place_reader) -> Callable[[Any], Any]:
+def sign_reader(sign: str | Values, reader_at: ReaderAt = path_reader) -> Callable[[Any], Any]:
     """Return a predicate for a condition, which is either a non-empty path or a set of expected values."""
     return reader_at(sign) if isinstance(sign, str) else lambda doc: holds(doc, sign, reader_at)

@@ -9,7 +9,7 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.values import path_writer
 from medmost.systems.adapter.definition.language import OwnWord, Record
-from medmost.systems.adapter.paths import ReaderAt, keys_at, place_reader, sign_reader
+from medmost.systems.adapter.paths import ReaderAt, keys_at, path_reader, sign_reader
 from medmost.systems.adapter.times import BEGINNING, time_form
 from medmost.systems.error_mapping import invalid_response_error
 
@@ -58,7 +58,7 @@ The record is None if this version is already stored. The time is in the system'
 class RecordForm:
     """A converter from rows to observations and from documents to request bodies."""
 
-    def __init__(self, side: Side, record: Record, reader_at: ReaderAt = place_reader) -> None:
+    def __init__(self, side: Side, record: Record, reader_at: ReaderAt = path_reader) -> None:
         """Initialize the converter. `reader_at` supports rows that are not dicts (`record_headers`)."""
         self._side = side
         self._record = record
@@ -67,12 +67,12 @@ class RecordForm:
         self._version = reader_at(record.version.at)
         self._by_time = record.version.order == "time"
         self._stamp = reader_at(record.changed.at)
-        self._author = place_reader(record.changed.by) if record.changed.by is not None else None
-        self._origin = place_reader(record.origin) if record.origin is not None else _nothing
+        self._author = path_reader(record.changed.by) if record.changed.by is not None else None
+        self._origin = path_reader(record.origin) if record.origin is not None else _nothing
         self._deleted = sign_reader(record.deleted, reader_at) if record.deleted is not None else _nothing
         tag = record.version.tag or (record.version.at if self._by_time else None)
         self.tagged = tag is not None  # preconditions need a value from the document
-        self._tag = place_reader(tag) if tag is not None else _nothing
+        self._tag = path_reader(tag) if tag is not None else _nothing
         own: dict[OwnWord, str | None] = {
             "id": record.id_at,
             "version": record.version.at,

@@ -21,7 +21,7 @@ from medmost.systems.adapter.id_lookups import NamedRecords
 from medmost.systems.adapter.paging.by_timestamp import PagesByBorder
 from medmost.systems.adapter.paging.by_token import PagesByToken
 from medmost.systems.adapter.paging.lists import Lists
-from medmost.systems.adapter.paths import place_reader
+from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import RecordForm, with_retained_cleared
 from medmost.systems.adapter.references import References
 from medmost.systems.contract import Accepted, Cursor, Health, Page, SignedFile, Write
@@ -152,7 +152,7 @@ class DescribedSystem:
             return None
         body = response.object()
         file, doctor, organization = (
-            _decoded(place_reader(place)(body)) for place in (config.file, config.doctor, config.organization)
+            _decoded(path_reader(place)(body)) for place in (config.file, config.doctor, config.organization)
         )
         if not file or not doctor:
             raise invalid_response_error(self.side, "a document without a signature", "документ без подписи")
@@ -353,7 +353,7 @@ class DescribedSystem:
         """
         ref = write.ref
         if ref is None and (at := self._system.create.id) is not None:
-            ref = self._requests.ref_in(place_reader(at)(response.object()))
+            ref = self._requests.ref_in(path_reader(at)(response.object()))
         ref = ref or self._form.ref_of(record)
         if ref is None and (location := response.headers.get("Location")) is not None:
             ref = self._requests.ref_in(location)

@@ -10,7 +10,7 @@ from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Observation
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.systems.adapter.definition.language import SystemFile
-from medmost.systems.adapter.paths import place_reader
+from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.fhir.client import BATCH_SIZE, GONE, FhirClient, member
@@ -32,8 +32,8 @@ class Reader:
 
     def __init__(self, client: FhirClient, system: SystemFile, types: Mapping[str, str]) -> None:
         self._client, self._system, self._types = client, system, types
-        self._origin = place_reader(system.record.origin or "medmost.origin")
-        self._author = place_reader(system.record.changed.by or "medmost.author")
+        self._origin = path_reader(system.record.origin or "medmost.origin")
+        self._author = path_reader(system.record.changed.by or "medmost.author")
         self.has_coverage: bool | None = None
         self._next_check = float("-inf")
         self._min_versions: dict[tuple[str, str], int] = {}  # when a Patient last lost a Coverage

@@ -13,7 +13,7 @@ import structlog
 from medmost.domain.errors import MedmostError, Refused, Stale
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.definition.language import FhirOptions, SystemFile
-from medmost.systems.adapter.paths import place_reader
+from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.system import DescribedSystem
@@ -124,7 +124,7 @@ class FhirSystem(DescribedSystem):
                 type_, filled_all(find.origin.ask, {"origin": origin}), until
             )
         elif natural and find.key is not None and (form := (find.key.fields | find.key.form).get(kind)):
-            values = {name: place_reader(name)(natural) for text in form.values() for name in names_in(text)}
+            values = {name: path_reader(name)(natural) for text in form.values() for name in names_in(text)}
             parameters = filled_all(form, values)
             resources = await self._find_by_key(type_, parameters, until) if parameters else []
         else:
@@ -346,7 +346,7 @@ class FhirSystem(DescribedSystem):
             log.warning("FHIR Slot could not be released and stays busy", code=error.code)
 
     def _slot_owner(self, appointment: Doc) -> str:
-        origin = place_reader(self._system.record.origin)(appointment) if self._system.record.origin else None
+        origin = path_reader(self._system.record.origin)(appointment) if self._system.record.origin else None
         return str(origin or f"Appointment/{appointment.get('id')}")
 
     async def _update_slot(self, slot: Doc, until: float) -> None:

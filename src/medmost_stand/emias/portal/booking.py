@@ -29,7 +29,7 @@ from medmost_stand.emias.portal.specialities import (
 )
 from medmost_stand.played import Played
 from medmost_stand.record import Record
-from medmost_stand.refusal import Refusal
+from medmost_stand.rejection import RequestRejected
 from medmost_stand.rules import PERSON
 from medmost_stand.system import System
 
@@ -291,8 +291,8 @@ class Booking:
     def _write(self, write: Any) -> Record:
         try:
             record: Record = write()
-        except Refusal as refusal:
-            raise from_refusal(refusal) from None
+        except RequestRejected as rejection:
+            raise from_refusal(rejection) from None
         return record
 
     def _visits(self, policy: Body) -> list[Record]:

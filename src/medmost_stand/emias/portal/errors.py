@@ -9,7 +9,7 @@ from aiohttp import web
 
 from medmost_stand.api import json_response
 from medmost_stand.emias.wire import CODES
-from medmost_stand.refusal import Refusal
+from medmost_stand.rejection import RequestRejected
 
 FUTURE_PERIOD = "SA_REFERRAL_FOR_FUTURE"  # a real error code: the period must start today
 PATIENT_NOT_FOUND = "SIM_PATIENT_NOT_FOUND"
@@ -53,9 +53,9 @@ class PortalError(Exception):
         self.status = status
 
 
-def from_refusal(refusal: Refusal) -> PortalError:
+def from_refusal(rejection: RequestRejected) -> PortalError:
     """Convert an EMIAS validation error to a portal error."""
-    return PortalError(CODES[refusal.reason][1], refusal.text)
+    return PortalError(CODES[rejection.reason][1], rejection.text)
 
 
 def error_response(error: PortalError) -> web.Response:

@@ -20,7 +20,7 @@ from medmost_stand.call import Call
 from medmost_stand.clock import Clock
 from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.errors import PortalError
-from medmost_stand.refusal import Refusal
+from medmost_stand.rejection import RequestRejected
 from medmost_stand.tokens import Tokens
 from medmost_stand.worlds import Population
 
@@ -84,7 +84,9 @@ class Sessions:
             ("/api/auth/1/logout", self.logout, "Выход из ЭМК"),
         )
         return [
-            Route("GET", "/", self.home_page, "Главная портала с признаком csrf", "open", answer_type=_HTML),
+            Route(
+                "GET", "/", self.home_page, "Главная портала с признаком csrf", "open", response_type=_HTML
+            ),
             Route(
                 "GET",
                 LOGIN,
@@ -93,7 +95,7 @@ class Sessions:
                 "open",
                 parameters=parameters,
                 answers=login_responses,
-                answer_type=_HTML,
+                response_type=_HTML,
             ),
             Route(
                 "POST",
@@ -105,7 +107,7 @@ class Sessions:
                 answers=login_responses,
                 body=_LOGIN_FORM,
                 body_type="application/x-www-form-urlencoded",
-                answer_type=_HTML,
+                response_type=_HTML,
             ),
             Route(
                 "POST",
@@ -156,7 +158,7 @@ class Sessions:
         population = self._population()
         try:
             login = self._tokens.client(token or "")
-        except (Refusal, ValueError):
+        except (RequestRejected, ValueError):
             raise PortalError(
                 errors.TOKEN_EXPIRED, "Войдите снова: маркер истёк или неизвестен", 401
             ) from None

@@ -15,7 +15,7 @@ from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.refusals import ERRORS
 from medmost_stand.gosuslugi.partners import Algorithm, InformationSystem
 from medmost_stand.openssl import has_gost
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.signature import kind_of
 
 _LIST_FIELDS = ("redirect_uris", "scopes", "grants", "closed_services")
@@ -118,5 +118,5 @@ def _parse_system(body: dict[str, Any]) -> dict[str, Any]:
     return values
 
 
-def _bad_request(text: str, field: str) -> Refusal:
-    return Refusal(Reason.BAD_REQUEST, text, field, status=400)
+def _bad_request(text: str, field: str) -> RequestRejected:
+    return RequestRejected(Reason.BAD_REQUEST, text, field, status=400)

@@ -24,7 +24,7 @@ from medmost_stand.gosuslugi.esia.checks import Checks, Parameters, signed_strin
 from medmost_stand.gosuslugi.esia.employers import employers, legal_entities, oid_of
 from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, Grants, Session
 from medmost_stand.gosuslugi.esia.pages import Pages
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
+from medmost_stand.gosuslugi.esia.refusals import EsiaError
 from medmost_stand.gosuslugi.esia.scopes import (
     organization_id_in,
     parse_organization_scopes,
@@ -107,8 +107,8 @@ class Authorization:
         parameters = Parameters(request.query)
         try:
             auth_request = await self._validate(parameters, version, browser)
-        except EsiaRefusal as refusal:
-            return self._error_response(parameters, refusal)
+        except EsiaError as rejection:
+            return self._error_response(parameters, rejection)
         request_id = parts.grants.add_request(auth_request)
         session = parts.grants.session(request.cookies.get(SESSION_COOKIE, ""))
         if parts.settings.auto_login is not None:
@@ -125,7 +125,7 @@ class Authorization:
         required = ["client_secret", "timestamp", "state", "redirect_uri", "response_type"]
         parameters.require(*required, *(("client_certificate_hash",) if version > 1 else ()))
         if parameters.get("response_type") != "code":
-            raise EsiaRefusal("ESIA-007009", "response_type")
+            raise EsiaError("ESIA-007009", "response_type")
         person_scope, organization_scope = split_scopes(parameters.get("scope"))
         scopes = (
             parse_person_scopes(person_scope, system.scopes or None)
@@ -163,9 +163,9 @@ class Authorization:
             return redirect("/idp/login?" + urlencode({"request": request_id}))
         try:
             self._check_person(auth_request, person)
-        except EsiaRefusal as refusal:
+        except EsiaError as rejection:
             parts.grants.remove_request(request_id)
-            return redirect_with_error(auth_request, refusal)
+            return redirect_with_error(auth_request, rejection)
         if not parts.grants.covers(auth_request, session.oid):
             return redirect("/idp/consent?" + urlencode({"request": request_id}))
         parts.grants.remove_request(request_id)
@@ -184,28 +184,28 @@ class Authorization:
     def _check_person(self, auth_request: AuthorizationRequest, person: dict[str, Any]) -> None:
         system = self._parts.partners.by_mnemonic(auth_request.client)
         if system is not None and system.trusted_only and not person["trusted"]:
-            raise EsiaRefusal("ESIA-007055")
+            raise EsiaError("ESIA-007055")
         if not auth_request.scope_org and auth_request.obj_type in (None, "P"):
             return
         employer_ids = {str(oid_of(organization)) for organization in self._parts.employers(person)}
         requested_ids = {organization_id_in(scope) for scope in auth_request.scope_org}
         if requested_ids - employer_ids - ({""} if employer_ids else set()):
-            raise EsiaRefusal("ESIA-007194", "scope_org")
+            raise EsiaError("ESIA-007194", "scope_org")
         if auth_request.obj_type not in (None, "P") and not (employer_ids and auth_request.obj_type == "L"):
-            raise EsiaRefusal("ESIA-007062", "obj_type")
+            raise EsiaError("ESIA-007062", "obj_type")
 
-    def _error_response(self, parameters: Parameters, refusal: EsiaRefusal) -> web.Response:
+    def _error_response(self, parameters: Parameters, rejection: EsiaError) -> web.Response:
         try:
             system = self._parts.partners.by_mnemonic(parameters.get("client_id"))
             redirect_uri = (
                 None if system is None else self._parts.checks.validate_redirect_uri(parameters, system)
             )
             state = parameters.get("state")
-        except EsiaRefusal:
+        except EsiaError:
             redirect_uri = None
         if redirect_uri is None:
-            return self._parts.pages.render_error(refusal)
-        return redirect(_add_query(redirect_uri, _error_parameters(refusal) | {"state": state}))
+            return self._parts.pages.render_error(rejection)
+        return redirect(_add_query(redirect_uri, _error_parameters(rejection) | {"state": state}))
 
 
 def redirect(url: str) -> web.Response:
@@ -218,13 +218,13 @@ def redirect_to_client(auth_request: AuthorizationRequest, **values: str) -> web
     return redirect(_add_query(auth_request.redirect_uri, values | {"state": auth_request.state}))
 
 
-def redirect_with_error(auth_request: AuthorizationRequest, refusal: EsiaRefusal) -> web.Response:
+def redirect_with_error(auth_request: AuthorizationRequest, rejection: EsiaError) -> web.Response:
     """Redirect to the client with an OAuth error."""
-    return redirect_to_client(auth_request, **_error_parameters(refusal))
+    return redirect_to_client(auth_request, **_error_parameters(rejection))
 
 
-def _error_parameters(refusal: EsiaRefusal) -> dict[str, str]:
-    return {"error": refusal.info.error, "error_description": refusal.description}
+def _error_parameters(rejection: EsiaError) -> dict[str, str]:
+    return {"error": rejection.info.error, "error_description": rejection.description}
 
 
 def _add_query(url: str, values: dict[str, str]) -> str:
@@ -235,23 +235,23 @@ def _challenge(parameters: Parameters, *, required: bool) -> str | None:
     """Return the PKCE challenge (S256, RFC 7636), or None if an optional challenge was not sent.
 
     Raises:
-        EsiaRefusal: ESIA-007039 if a required challenge is missing, or ESIA-007003 if it is invalid.
+        EsiaError: ESIA-007039 if a required challenge is missing, or ESIA-007003 if it is invalid.
     """
     challenge = parameters.get("code_challenge")
     if not challenge:
         if required:
-            raise EsiaRefusal("ESIA-007039", "code_challenge")
+            raise EsiaError("ESIA-007039", "code_challenge")
         return None
     parameters.choice("code_challenge_method", "S256")
     if not _CHALLENGE.fullmatch(challenge):
-        raise EsiaRefusal("ESIA-007003", "code_challenge")
+        raise EsiaError("ESIA-007003", "code_challenge")
     return challenge
 
 
 def _object_type(parameters: Parameters) -> str | None:
     roles, kind = parameters.get("roles"), parameters.get("obj_type")
     if roles and not all(_ROLE.fullmatch(role) for role in roles.split()):
-        raise EsiaRefusal("ESIA-007060", "roles")
+        raise EsiaError("ESIA-007060", "roles")
     if kind and kind not in OBJECT_TYPES:
-        raise EsiaRefusal("ESIA-007061", "obj_type")
+        raise EsiaError("ESIA-007061", "obj_type")
     return kind or ("L" if roles else None)  # Roles imply an organization.

@@ -14,7 +14,7 @@ from cryptography import x509
 from multidict import MultiMapping
 
 from medmost_stand.clock import Clock
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal, missing_parameter
+from medmost_stand.gosuslugi.esia.refusals import EsiaError, missing_parameter
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.partners import InformationSystem, Partners
 from medmost_stand.signature import certificate_hash, from_base64, kind_of, raw_signed_by, signed_by
@@ -33,15 +33,15 @@ class Parameters:
         """Return the value of a parameter, or "" if it is missing.
 
         Raises:
-            EsiaRefusal: ESIA-007003 if the parameter is repeated.
+            EsiaError: ESIA-007003 if the parameter is repeated.
         """
         values = self._values.getall(name, [])
         if len(values) > 1:
-            raise EsiaRefusal("ESIA-007003", name)
+            raise EsiaError("ESIA-007003", name)
         return str(values[0]) if values else ""
 
     def require(self, *names: str) -> None:
-        """Raise `EsiaRefusal` ESIA-007014 for the first of these parameters that is missing."""
+        """Raise `EsiaError` ESIA-007014 for the first of these parameters that is missing."""
         for name in names:
             if not self.get(name):
                 raise missing_parameter(name)
@@ -50,11 +50,11 @@ class Parameters:
         """Return the value of a parameter, which defaults to the first of `allowed`.
 
         Raises:
-            EsiaRefusal: ESIA-007003 if the value is not in `allowed`.
+            EsiaError: ESIA-007003 if the value is not in `allowed`.
         """
         value = self.get(name) or allowed[0]
         if value not in allowed:
-            raise EsiaRefusal("ESIA-007003", name)
+            raise EsiaError("ESIA-007003", name)
         return value
 
 
@@ -71,7 +71,7 @@ class Checks:
         """Return the registered system that `client_id` identifies.
 
         Raises:
-            EsiaRefusal: ESIA-007014 if `client_id` is missing, ESIA-007002 if the system is unknown or has
+            EsiaError: ESIA-007014 if `client_id` is missing, ESIA-007002 if the system is unknown or has
                 no certificate, or ESIA-007005 if it may not use this grant type.
         """
         mnemonic = parameters.get("client_id")
@@ -79,36 +79,36 @@ class Checks:
             raise missing_parameter("client_id")
         system = self._partners.by_mnemonic(mnemonic)
         if system is None or not system.certificate:
-            raise EsiaRefusal("ESIA-007002", "client_id")
+            raise EsiaError("ESIA-007002", "client_id")
         if grant not in system.grants:
-            raise EsiaRefusal("ESIA-007005")
+            raise EsiaError("ESIA-007005")
         return system
 
     def validate_timestamp(self, parameters: Parameters) -> None:
         """Check that `timestamp` (`yyyy.MM.dd HH:mm:ss Z`) is within the allowed clock skew.
 
         Raises:
-            EsiaRefusal: ESIA-007015 if it is malformed or too far from the simulator's clock.
+            EsiaError: ESIA-007015 if it is malformed or too far from the simulator's clock.
         """
         try:
             timestamp = datetime.strptime(parameters.get("timestamp"), "%Y.%m.%d %H:%M:%S %z")
         except ValueError:
-            raise EsiaRefusal("ESIA-007015", "timestamp") from None
+            raise EsiaError("ESIA-007015", "timestamp") from None
         if abs(timestamp.timestamp() - self._clock.seconds()) > self._settings.skew:
-            raise EsiaRefusal("ESIA-007015", "timestamp")
+            raise EsiaError("ESIA-007015", "timestamp")
 
     @staticmethod
     def validate_redirect_uri(parameters: Parameters, system: InformationSystem) -> str:
         """Return `redirect_uri`. Double encoding is accepted, because one known client uses it.
 
         Raises:
-            EsiaRefusal: ESIA-007023 if the URI is not registered for the system.
+            EsiaError: ESIA-007023 if the URI is not registered for the system.
         """
         raw_uri = parameters.get("redirect_uri")
         for uri in (raw_uri, unquote(raw_uri)):
             if uri and system.allows_redirect(uri):
                 return uri
-        raise EsiaRefusal("ESIA-007023", "redirect_uri")
+        raise EsiaError("ESIA-007023", "redirect_uri")
 
     async def verify_signature(
         self, parameters: Parameters, system: InformationSystem, version: int, signed: Sequence[str]
@@ -119,23 +119,23 @@ class Checks:
         match if it is sent. The caller decides whether the hash is required.
 
         Raises:
-            EsiaRefusal: ESIA-007053 if the certificate is inactive, or the hash or signature is invalid.
+            EsiaError: ESIA-007053 if the certificate is inactive, or the hash or signature is invalid.
         """
         certificate = system.certificate
         if not self._is_active(certificate):
-            raise EsiaRefusal("ESIA-007053", "the certificate is not active")
+            raise EsiaError("ESIA-007053", "the certificate is not active")
         sent_hash = parameters.get("client_certificate_hash").upper()
         if version > 1 and sent_hash and await self._hash(certificate) != sent_hash:
-            raise EsiaRefusal("ESIA-007053", "client_certificate_hash")
+            raise EsiaError("ESIA-007053", "client_certificate_hash")
         try:
             signature = from_base64(parameters.get("client_secret"))
         except ValueError:
-            raise EsiaRefusal("ESIA-007053", "client_secret") from None
+            raise EsiaError("ESIA-007053", "client_secret") from None
         verify = signed_by if version == 1 else raw_signed_by
         for text in dict.fromkeys(signed):
             if await verify(signature, text.encode(), certificate):
                 return
-        raise EsiaRefusal("ESIA-007053", "client_secret")
+        raise EsiaError("ESIA-007053", "client_secret")
 
     def _is_active(self, certificate: str) -> bool:
         if kind_of(certificate) == "rsa" and not self._settings.legacy_rsa:

@@ -9,7 +9,7 @@ from medmost_stand.api import json_response
 from medmost_stand.call import Call
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.partners import Partners
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.signature import from_base64, kind_of, signed_by
 from medmost_stand.tokens import Tokens, bearer
 
@@ -46,15 +46,18 @@ class ExtApp:
         """Authenticate a request and return the client ID.
 
         Raises:
-            Refusal: 401 if the token is missing or invalid. 403 if the system has no access to the exchange
+            RequestRejected: 401 if the token is missing or invalid. 403 if the system has no access to the
+            exchange
                 API, or the token has a subject or scopes.
         """
         claims = self._tokens.claims(bearer(request.headers.get("Authorization")))
         system = self._partners.by_mnemonic(claims.client)
         if system is None or not system.allowed or claims.subject is not None or claims.scopes:
-            raise Refusal(Reason.TOKEN_FOREIGN, "Доступ запрещен для системы")
+            raise RequestRejected(Reason.TOKEN_FOREIGN, "Доступ запрещен для системы")
         return claims.client
 
 
-def _not_authenticated(reason: str) -> Refusal:
-    return Refusal(Reason.CREDENTIALS_WRONG, f"Не удалось аутентифицировать систему-клиента: {reason}")
+def _not_authenticated(reason: str) -> RequestRejected:
+    return RequestRejected(
+        Reason.CREDENTIALS_WRONG, f"Не удалось аутентифицировать систему-клиента: {reason}"
+    )

@@ -24,7 +24,7 @@ from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, Session
 from medmost_stand.gosuslugi.esia.pages import style
 from medmost_stand.gosuslugi.esia.permissions import Permission
 from medmost_stand.gosuslugi.esia.persons import is_verified
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
+from medmost_stand.gosuslugi.esia.refusals import EsiaError
 from medmost_stand.gosuslugi.esia.scopes import PERSON_SCOPES
 
 CONSENTS = "/settings/third-party/agreements/acting"
@@ -98,7 +98,7 @@ class Login:
             return self._parts.pages.render_message(*_EXPIRED_MESSAGE, 400)
         if form.get("answer") != "allow":
             self._parts.grants.remove_request(request_id)
-            return redirect_with_error(auth_request, EsiaRefusal("ESIA-007004"))
+            return redirect_with_error(auth_request, EsiaError("ESIA-007004"))
         self._parts.grants.consent(auth_request, session)
         await self._parts.state.system.storage.committed()
         return self._authorization.proceed(request_id, auth_request, session)

@@ -16,7 +16,7 @@ from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.persons import with_etag
 from medmost_stand.gosuslugi.esia.rest import embeds_elements, not_allowed
 from medmost_stand.gosuslugi.esia.scopes import scopes_for_organization
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.tokens import Claims, Tokens, bearer
 
 COLLECTIONS = {
@@ -67,7 +67,7 @@ class OrganizationRest:
         for element in self._elements(organization, name):
             if str(element["id"]) == element_id:
                 return _json(element)
-        raise Refusal(Reason.NO_SUCH_ADDRESS, "Такой записи нет")
+        raise RequestRejected(Reason.NO_SUCH_ADDRESS, "Такой записи нет")
 
     async def groups(self, call: Call) -> web.Response:
         """Return the groups that the token's user belongs to at their employer."""

@@ -11,7 +11,7 @@ from pathlib import Path
 from aiohttp import web
 from jinja2 import Environment, FileSystemLoader, select_autoescape
 
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
+from medmost_stand.gosuslugi.esia.refusals import EsiaError
 
 _HTML = Path(__file__).with_name("html")
 
@@ -34,10 +34,12 @@ class Pages:
         text = self._templates.get_template(page).render(**values)
         return web.Response(text=text, status=status, content_type="text/html", headers=headers)
 
-    def render_error(self, refusal: EsiaRefusal) -> web.Response:
+    def render_error(self, rejection: EsiaError) -> web.Response:
         """Render an error that must not be sent to an unregistered redirect URI."""
-        detail = refusal.detail
-        return self.render("refused.html", 400, code=refusal.code, text=refusal.info.russian, detail=detail)
+        detail = rejection.detail
+        return self.render(
+            "refused.html", 400, code=rejection.code, text=rejection.info.russian, detail=detail
+        )
 
     def render_message(self, title: str, text: str, status: int = 200) -> web.Response:
         """Render a page with a short message."""

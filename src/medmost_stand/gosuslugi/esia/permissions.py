@@ -12,7 +12,7 @@ from typing import Any
 
 import orjson
 
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
+from medmost_stand.gosuslugi.esia.refusals import EsiaError
 from medmost_stand.gosuslugi.esia.scopes import API_GEPS, API_ORDER, PERSON_SCOPES
 from medmost_stand.tokens import decoded
 
@@ -67,14 +67,14 @@ def parse_permissions(text: str, allowed: tuple[str, ...] | None) -> tuple[Permi
     """Parse a `permissions` parameter, which is base64url-encoded JSON with optional padding.
 
     Raises:
-        EsiaRefusal: ESIA-007003 if the value is malformed, or ESIA-0367… if a consent is invalid.
+        EsiaError: ESIA-007003 if the value is malformed, or ESIA-0367… if a consent is invalid.
     """
     try:
         rows = orjson.loads(decoded(text.rstrip("=").translate(str.maketrans("+/ ", "-_-"))))
     except ValueError:
-        raise EsiaRefusal("ESIA-007003", "permissions") from None
+        raise EsiaError("ESIA-007003", "permissions") from None
     if not isinstance(rows, list) or not rows or not all(isinstance(row, dict) for row in rows):
-        raise EsiaRefusal("ESIA-007003", "permissions")
+        raise EsiaError("ESIA-007003", "permissions")
     return tuple(_parse_permission(row, allowed) for row in rows)
 
 
@@ -86,36 +86,36 @@ def encode_permissions(permissions: list[dict[str, Any]]) -> str:
 def _parse_permission(row: dict[str, Any], allowed: tuple[str, ...] | None) -> Permission:
     sysname = row.get("sysname")
     if not sysname:
-        raise EsiaRefusal("ESIA-036700")
+        raise EsiaError("ESIA-036700")
     consent_type = TYPES.get(sysname) if isinstance(sysname, str) else None
     if consent_type is None:
-        raise EsiaRefusal("ESIA-036701")
+        raise EsiaError("ESIA-036701")
     scopes = _sysnames(row.get("scopes"))
     if consent_type.mandatory - set(scopes):
-        raise EsiaRefusal("ESIA-036702")
+        raise EsiaError("ESIA-036702")
     if consent_type.forbidden & set(scopes):
-        raise EsiaRefusal("ESIA-036704")
+        raise EsiaError("ESIA-036704")
     if any(scope not in PERSON_SCOPES or (allowed is not None and scope not in allowed) for scope in scopes):
-        raise EsiaRefusal("ESIA-036703")
+        raise EsiaError("ESIA-036703")
     actions = _sysnames(row.get("actions"))
     if not actions:
-        raise EsiaRefusal("ESIA-036705")
+        raise EsiaError("ESIA-036705")
     if set(actions) - consent_type.actions:
-        raise EsiaRefusal("ESIA-036706")
+        raise EsiaError("ESIA-036706")
     _check_purpose(_sysnames(row.get("purposes")), consent_type)
     minutes = row.get("expire")
     if isinstance(minutes, bool) or not isinstance(minutes, int) or not 1 <= minutes <= YEAR_MINUTES:
-        raise EsiaRefusal("ESIA-036716")
+        raise EsiaError("ESIA-036716")
     return Permission(str(sysname), str(row.get("responsibleObject", "")), minutes, scopes)
 
 
 def _check_purpose(purposes: tuple[str, ...], consent_type: ConsentType) -> None:
     if not purposes:
-        raise EsiaRefusal("ESIA-036707")
+        raise EsiaError("ESIA-036707")
     if len(purposes) > 1:
-        raise EsiaRefusal("ESIA-036727")
+        raise EsiaError("ESIA-036727")
     if purposes[0] not in consent_type.purposes:
-        raise EsiaRefusal("ESIA-036726")
+        raise EsiaError("ESIA-036726")
 
 
 def _sysnames(rows: object) -> tuple[str, ...]:

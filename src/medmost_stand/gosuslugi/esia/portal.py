@@ -18,7 +18,7 @@ from multidict import MultiDict
 from medmost_stand.credentials import OGRN, ecdsa_pair
 from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.checks import Parameters, signed_strings
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
+from medmost_stand.gosuslugi.esia.refusals import EsiaError
 from medmost_stand.gosuslugi.esia.token import TokenEndpoint
 from medmost_stand.gosuslugi.partners import InformationSystem
 from medmost_stand.signature import certificate_hash
@@ -60,17 +60,17 @@ class PortalLogin:
         """Exchange the code in the callback's query for a token, and return the user's OID.
 
         Raises:
-            EsiaRefusal: ESIA-007004 if the user denied access, or the error from the token endpoint.
+            EsiaError: ESIA-007004 if the user denied access, or the error from the token endpoint.
         """
         code = query.get("code", "")
         if not code:
-            raise EsiaRefusal("ESIA-007004")
+            raise EsiaError("ESIA-007004")
         grant_parameters = {"grant_type": "authorization_code", "token_type": "Bearer"}
         values = await self._signed_parameters(str(uuid.uuid4()), code=code, **grant_parameters)
         response = await self._token.exchange(Parameters(MultiDict(values)), 3)
         subject = self._tokens.claims(response["access_token"]).subject
         if subject is None:
-            raise EsiaRefusal("ESIA-007007")
+            raise EsiaError("ESIA-007007")
         return subject
 
     async def _signed_parameters(self, state: str, **extra: str) -> dict[str, str]:

@@ -135,7 +135,7 @@ ERRORS: dict[str, ErrorInfo] = {
 }
 
 
-class EsiaRefusal(Exception):
+class EsiaError(Exception):
     """A request was rejected with an ESIA error code. `detail` names the parameter, never its value."""
 
     def __init__(self, code: str, detail: str = "") -> None:
@@ -150,6 +150,6 @@ class EsiaRefusal(Exception):
         return f"{self.code}: {self.info.english}" + (f" [{self.detail}]." if self.detail else ".")
 
 
-def missing_parameter(name: str) -> EsiaRefusal:
+def missing_parameter(name: str) -> EsiaError:
     """Return the error for a required parameter that is missing or empty."""
-    return EsiaRefusal("ESIA-007014", name)
+    return EsiaError("ESIA-007014", name)

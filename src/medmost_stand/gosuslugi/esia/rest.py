@@ -16,7 +16,7 @@ from medmost_stand.gosuslugi.esia import documents, employers, persons
 from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.persons import Citizen, with_etag
 from medmost_stand.gosuslugi.esia.scopes import organization_id_in
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.tokens import Claims, Tokens, bearer
 from medmost_stand.worlds import Population
 
@@ -61,8 +61,8 @@ class PersonRest:
         """Authenticate a request and return the client ID. Errors use ESIA's messages."""
         try:
             claims = self._tokens.claims(bearer(request.headers.get("Authorization")))
-        except Refusal as refusal:
-            raise Refusal(refusal.reason, _MESSAGES[refusal.reason]) from None
+        except RequestRejected as rejection:
+            raise RequestRejected(rejection.reason, _MESSAGES[rejection.reason]) from None
         if claims.subject is None and not any(map(organization_id_in, claims.scopes)):
             raise not_allowed()
         return claims.client
@@ -91,7 +91,7 @@ class PersonRest:
         for element in self._elements(claims, citizen, name):
             if str(element["id"]) == element_id:
                 return _json(element)
-        raise Refusal(Reason.NO_SUCH_ADDRESS, "Такой записи нет")
+        raise RequestRejected(Reason.NO_SUCH_ADDRESS, "Такой записи нет")
 
     async def digital(self, call: Call) -> web.Response:
         """Return a JSON array of digital profile documents of one type. The type is lowercase in the URL."""
@@ -111,7 +111,7 @@ class PersonRest:
         if claims.subject is None:
             raise not_allowed()  # An organization's token does not grant access to personal data.
         if person is None:
-            raise Refusal(Reason.TOKEN_INVALID, _MESSAGES[Reason.TOKEN_INVALID])
+            raise RequestRejected(Reason.TOKEN_INVALID, _MESSAGES[Reason.TOKEN_INVALID])
         if str(claims.subject) != oid:
             raise not_allowed()
         return claims, person
@@ -127,7 +127,7 @@ class PersonRest:
     def _elements(self, claims: Claims, citizen: Citizen, name: str) -> list[Body]:
         accepted_scopes = COLLECTION_SCOPES.get(name)
         if accepted_scopes is None:
-            raise Refusal(Reason.NO_SUCH_ADDRESS, "Такого раздела нет")
+            raise RequestRejected(Reason.NO_SUCH_ADDRESS, "Такого раздела нет")
         if not accepted_scopes & claims.scopes:
             raise not_allowed()
         builders: dict[str, Callable[[], list[Body]]] = {
@@ -178,7 +178,7 @@ class PersonRest:
 def _embedded(call: Call) -> list[str]:
     match = _EMBED.fullmatch(call.request.query.get("embed", "").strip())
     if match is None:
-        raise Refusal(Reason.BAD_REQUEST, "embed: нужен список в скобках", "embed")
+        raise RequestRejected(Reason.BAD_REQUEST, "embed: нужен список в скобках", "embed")
     return [_VERSION.sub("", name.strip()) for name in match[1].split(",") if name.strip()]
 
 
@@ -187,9 +187,9 @@ def embeds_elements(call: Call) -> bool:
     return any(part.partition(".")[0] == "elements" for part in _embedded(call))
 
 
-def not_allowed() -> Refusal:
+def not_allowed() -> RequestRejected:
     """Return the error for data that the token does not grant access to."""
-    return Refusal(Reason.NOT_ALLOWED, "SecurityErrorEnum.scopeNotAllowed", code="ESIA-005029")
+    return RequestRejected(Reason.NOT_ALLOWED, "SecurityErrorEnum.scopeNotAllowed", code="ESIA-005029")
 
 
 def _json(body: Body) -> web.Response:

@@ -134,7 +134,7 @@ def _authorize(path: str, handler: Any, required: tuple[tuple[str, str], ...], s
     parameters += tuple(Parameter(name, "query", text) for name, text in _OPTIONAL_PARAMETERS)
     responses = {302: "К странице входа или обратно к системе", 400: "Страница с кодом ошибки"}
     return Route(
-        "GET", path, handler, summary, "open", parameters=parameters, answers=responses, answer_type=_HTML
+        "GET", path, handler, summary, "open", parameters=parameters, answers=responses, response_type=_HTML
     )
 
 
@@ -183,7 +183,7 @@ def _pages(esia: Esia) -> list[Route]:
                 body=form if method == "POST" else None,
                 answers=_PAGE,
                 body_type=_FORM,
-                answer_type=_HTML,
+                response_type=_HTML,
             )
             for method, path, handler, summary in pages
         ),
@@ -197,16 +197,16 @@ def _pages(esia: Esia) -> list[Route]:
             logout_parameters,
             None,
             logout_responses,
-            answer_type=_HTML,
+            response_type=_HTML,
         ),
-        Route("GET", "/idp/style.css", login.style, "Оформление", "open", answer_type="text/css"),
+        Route("GET", "/idp/style.css", login.style, "Оформление", "open", response_type="text/css"),
         Route(
             "GET",
             "/public/esia.zip",
             esia.public_keys,
             "Сертификаты ключей",
             "open",
-            answer_type="application/zip",
+            response_type="application/zip",
         ),
     ]
 

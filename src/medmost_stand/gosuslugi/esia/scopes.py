@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
+from medmost_stand.gosuslugi.esia.refusals import EsiaError
 
 API_ORDER, API_GEPS = "http://lk.gosuslugi.ru/api-order", "http://lk.gosuslugi.ru/api-geps"
 # Requested with client_credentials to get a token after the user has changed a consent.
@@ -63,15 +63,15 @@ def parse_person_scopes(scope: str, allowed: tuple[str, ...] | None) -> tuple[st
     """Return the unique names in a scope parameter in their original order, without `?oid=…` suffixes.
 
     Raises:
-        EsiaRefusal: ESIA-007013 if the parameter is empty, or ESIA-007006 if a scope is unknown or not in
+        EsiaError: ESIA-007013 if the parameter is empty, or ESIA-007006 if a scope is unknown or not in
             `allowed`.
     """
     names = tuple(dict.fromkeys(name.partition("?oid=")[0] for name in scope.split()))
     if not names:
-        raise EsiaRefusal("ESIA-007013")
+        raise EsiaError("ESIA-007013")
     for name in names:
         if name not in PERSON_SCOPES or (allowed is not None and name not in allowed):
-            raise EsiaRefusal("ESIA-007006", name if name in PERSON_SCOPES else "scope")
+            raise EsiaError("ESIA-007006", name if name in PERSON_SCOPES else "scope")
     return names
 
 
@@ -86,11 +86,11 @@ def parse_organization_scopes(scope: str) -> tuple[str, ...]:
     """Normalize organization scopes to `org_ogrn?org_oid=1000`, or `org_ogrn` if no ID is specified.
 
     Raises:
-        EsiaRefusal: ESIA-007006 if a scope is unknown.
+        EsiaError: ESIA-007006 if a scope is unknown.
     """
     normalized = [_normalize_organization_scope(name) for name in scope.split()]
     if None in normalized:
-        raise EsiaRefusal("ESIA-007006", "scope_org")
+        raise EsiaError("ESIA-007006", "scope_org")
     return tuple(dict.fromkeys(name for name in normalized if name is not None))
 
 

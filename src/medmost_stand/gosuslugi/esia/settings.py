@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
+from medmost_stand.gosuslugi.esia.refusals import EsiaError
 
 ISSUER = "http://esia.gosuslugi.ru/"  # The production value, because clients validate it.
 
@@ -27,7 +27,7 @@ class EsiaSettings:
     trouble_count: int = 0
 
     def raise_injected_error(self) -> None:
-        """Raise the configured `EsiaRefusal`, if any, and decrement `trouble_count`."""
+        """Raise the configured `EsiaError`, if any, and decrement `trouble_count`."""
         if self.trouble is not None and self.trouble_count > 0:
             self.trouble_count -= 1
-            raise EsiaRefusal(self.trouble)
+            raise EsiaError(self.trouble)

@@ -21,7 +21,7 @@ from medmost_stand.gosuslugi.esia.checks import Parameters, signed_strings
 from medmost_stand.gosuslugi.esia.employers import oid_of
 from medmost_stand.gosuslugi.esia.grants import Grant
 from medmost_stand.gosuslugi.esia.persons import is_verified
-from medmost_stand.gosuslugi.esia.refusals import EsiaRefusal
+from medmost_stand.gosuslugi.esia.refusals import EsiaError
 from medmost_stand.gosuslugi.esia.scopes import (
     ORGANIZATION_SCOPE_PREFIX,
     changed_consent_of,
@@ -31,7 +31,7 @@ from medmost_stand.gosuslugi.esia.scopes import (
     split_scopes,
 )
 from medmost_stand.gosuslugi.partners import InformationSystem
-from medmost_stand.refusal import Refusal
+from medmost_stand.rejection import RequestRejected
 from medmost_stand.tokens import Tokens, encoded
 
 GRANTS = ("authorization_code", "refresh_token", "client_credentials")
@@ -61,20 +61,20 @@ class TokenEndpoint:
             parameters = Parameters(await _form(call))
             state = parameters.get("state")
             response = await self.exchange(parameters, version)
-        except EsiaRefusal as refusal:
-            body = {"error": refusal.info.error, "error_description": refusal.description, "state": state}
-            return _json(body, _STATUS.get(refusal.code, 400))
+        except EsiaError as rejection:
+            body = {"error": rejection.info.error, "error_description": rejection.description, "state": state}
+            return _json(body, _STATUS.get(rejection.code, 400))
         return _json(response, 200)
 
     async def exchange(self, parameters: Parameters, version: int) -> dict[str, Any]:
-        """Validate a token request and return the response body, or raise `EsiaRefusal`."""
+        """Validate a token request and return the response body, or raise `EsiaError`."""
         parts = self._parts
         parts.settings.raise_injected_error()
         grant_type = parameters.get("grant_type")
         system = parts.checks.validate_client(parameters, grant_type if grant_type in GRANTS else GRANTS[0])
         parameters.require("grant_type", "client_secret", "timestamp", "state")
         if grant_type not in GRANTS:
-            raise EsiaRefusal("ESIA-007012", "grant_type")
+            raise EsiaError("ESIA-007012", "grant_type")
         parameters.require(*_required_parameters(grant_type, version))
         parameters.choice("token_type", "Bearer")
         person_oid, organization_scopes = self._validate_scope(parameters, system, grant_type)
@@ -115,12 +115,12 @@ class TokenEndpoint:
         if person_scope:
             person_oid = changed_consent_of(person_scope)
             if person_oid is None:
-                raise EsiaRefusal("ESIA-007006", "scope")
+                raise EsiaError("ESIA-007006", "scope")
             return person_oid, ()
         if not scope_org:
-            raise EsiaRefusal("ESIA-007013")
+            raise EsiaError("ESIA-007013")
         if any(self._parts.organization(organization_id_in(scope)) is None for scope in scope_org):
-            raise EsiaRefusal("ESIA-007194", "scope")
+            raise EsiaError("ESIA-007194", "scope")
         return None, scope_org
 
     def _organization_token(self, system: InformationSystem, scopes: tuple[str, ...]) -> dict[str, Any]:
@@ -148,20 +148,20 @@ class TokenEndpoint:
         if grant_type == "client_credentials":
             consent = grants.consent_of(system.mnemonic, person_oid or 0)
             if consent is None:
-                raise EsiaRefusal("ESIA-007019")
+                raise EsiaError("ESIA-007019")
             return consent
         if grant_type == "refresh_token":
             grant = grants.refresh_grant(parameters.get("refresh_token"))
         else:
             grant = grants.redeem_code(parameters.get("code"))
         if grant is None or grant.client != system.mnemonic or self._parts.person(grant.oid) is None:
-            raise EsiaRefusal("ESIA-007011")
+            raise EsiaError("ESIA-007011")
         redirect_uri = parameters.get("redirect_uri")
         if (
             redirect_uri
             and self._parts.checks.validate_redirect_uri(parameters, system) != grant.redirect_uri
         ):
-            raise EsiaRefusal("ESIA-007011", "redirect_uri")
+            raise EsiaError("ESIA-007011", "redirect_uri")
         if grant_type == "authorization_code":
             _check_verifier(parameters.get("code_verifier"), grant.challenge)
         return grant
@@ -231,20 +231,20 @@ def _check_verifier(verifier: str, challenge: str | None) -> None:
     """Verify the PKCE code verifier (RFC 7636 §4.6)."""
     if challenge is None:
         if verifier:
-            raise EsiaRefusal("ESIA-007039", "code_challenge")
+            raise EsiaError("ESIA-007039", "code_challenge")
         return
     computed = encoded(hashlib.sha256(verifier.encode()).digest())
     if not secrets.compare_digest(computed, challenge):
-        raise EsiaRefusal("ESIA-007040", "code_verifier")
+        raise EsiaError("ESIA-007040", "code_verifier")
 
 
 async def _form(call: Call) -> Any:
     if call.request.content_type not in _FORM_CONTENT_TYPES:
-        raise EsiaRefusal("ESIA-007038", "Content-Type")
+        raise EsiaError("ESIA-007038", "Content-Type")
     try:
         return await call.form()
-    except Refusal:
-        raise EsiaRefusal("ESIA-007038") from None
+    except RequestRejected:
+        raise EsiaError("ESIA-007038") from None
 
 
 def _json(body: dict[str, Any], status: int) -> web.Response:

@@ -17,10 +17,10 @@ from medmost_stand.effects import Actor
 from medmost_stand.end import EndState
 from medmost_stand.gosuslugi.booking import DAYS, Choice
 from medmost_stand.gosuslugi.cabinet import HOME, Cabinet
-from medmost_stand.gosuslugi.fer.client import Dialogue, text_of
-from medmost_stand.gosuslugi.fer.troubles import HubTroubles
+from medmost_stand.gosuslugi.fer.client import HubSession, text_of
+from medmost_stand.gosuslugi.fer.troubles import HubFaultInjector
 from medmost_stand.gosuslugi.remd import DocumentRegister
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 from medmost_stand.rules import PERSON
 from medmost_stand.screens import Form, Screens
 from medmost_stand.world.acts import CANCEL_REASONS
@@ -38,7 +38,7 @@ class HubCabinet(Cabinet):
         register: DocumentRegister,
         screens: Screens,
         console_url: str,
-        troubles: HubTroubles,
+        troubles: HubFaultInjector,
     ) -> None:
         super().__init__(state, desk, register, screens, console_url)
         self._faults = troubles
@@ -56,8 +56,8 @@ class HubCabinet(Cabinet):
                 Choice(text_of(clinic, "MO_OID"), text_of(clinic, "MO_Name"), text_of(clinic, "MO_Address"))
                 for clinic in response.iter("{*}MO")
             ]
-        except Refusal as refusal:
-            problem = refusal.text
+        except RequestRejected as rejection:
+            problem = rejection.text
         return self._screens.shown(
             call, "booking.html", citizen=citizen, step="clinic", choices=choices, problem=problem
         )
@@ -93,8 +93,8 @@ class HubCabinet(Cabinet):
                 starts = datetime.fromisoformat(text_of(slot, "VisitTime"))
                 value = f"{text_of(slot, 'Slot_Id')} {starts:%d.%m.%Y %H:%M}"
                 days[f"{starts:%d.%m.%Y}, {DAYS[starts.weekday()]}"].append((f"{starts:%H:%M}", value))
-        except Refusal as refusal:
-            problem = problem or refusal.text
+        except RequestRejected as rejection:
+            problem = problem or rejection.text
         values = {
             "clinic": self._booking.clinic(oid),
             "schedule": call.id,
@@ -127,8 +127,8 @@ class HubCabinet(Cabinet):
             response = await self._faults.ask(
                 dialogue, "CreateAppointment", request, str(citizen["policy_number"])
             )
-        except Refusal as refusal:
-            return await self._render_free_slots(call, 409, refusal.text, fields.get("comment", ""))
+        except RequestRejected as rejection:
+            return await self._render_free_slots(call, 409, rejection.text, fields.get("comment", ""))
         visit = {
             "Номер полиса": citizen["policy_number"],
             "OID организации": oid,
@@ -149,7 +149,7 @@ class HubCabinet(Cabinet):
         reason = fields.get("reason") or CANCEL_REASONS[0]
         request = {"Book_Id_Mis": call.id, "Canceled_Reason": "CANCELED_BY_PATIENT"}
         patient = str(visit.get("Номер полиса", ""))
-        await self._faults.ask(Dialogue(self._clinic_url), "CancelAppointment", request, patient)
+        await self._faults.ask(HubSession(self._clinic_url), "CancelAppointment", request, patient)
         canceled = visit | {"Статус записи": "Отменена", "Причина отмены": reason}
         self._state.system.put_whole("visits", call.id, canceled, Actor(PERSON))
         await self._state.system.storage.committed()
@@ -158,7 +158,7 @@ class HubCabinet(Cabinet):
         )
 
     # ------------------------------------------------------------ calls to the clinic's system
-    async def _start_session(self, citizen: dict[str, Any]) -> Dialogue:
+    async def _start_session(self, citizen: dict[str, Any]) -> HubSession:
         """Start a session for the citizen, using the portal's copy of the policy."""
         records = self._state.system.shelves["policies"].equal({"Номер полиса": citizen["policy_number"]})
         policy: Body = records[0].fields() if records else {}
@@ -170,11 +170,11 @@ class HubCabinet(Cabinet):
             "Middle_Name": policy.get("Отчество"),
             "Birth_Date": f"{year}-{month}-{day}",
         }
-        dialogue = Dialogue(self._clinic_url)
+        dialogue = HubSession(self._clinic_url)
         await dialogue.ask("GetPatientInfo", {"Patient_Data": patient, "Pass_referral": "0"})
         return dialogue
 
-    async def _free_doctors(self, dialogue: Dialogue, oid: str) -> list[tuple[str, etree._Element]]:
+    async def _free_doctors(self, dialogue: HubSession, oid: str) -> list[tuple[str, etree._Element]]:
         """Return (position name, doctor) for each doctor with free slots."""
         available = []
         for post in (await dialogue.ask("GetServicePostSpecsInfo", {"MO_Id": oid})).findall(".//{*}Post"):
@@ -187,12 +187,12 @@ class HubCabinet(Cabinet):
             available += [(text_of(post, "Post_Name"), doctor) for doctor in free]
         return available
 
-    async def _doctor(self, dialogue: Dialogue, oid: str, key: str) -> tuple[str, etree._Element]:
+    async def _doctor(self, dialogue: HubSession, oid: str, key: str) -> tuple[str, etree._Element]:
         """Return the position name and doctor for a key from the URL, or raise Refusal (NOT_FOUND)."""
         for post, doctor in await self._free_doctors(dialogue, oid):
             if _doctor_key(doctor) == key:
                 return post, doctor
-        raise Refusal(Reason.NOT_FOUND, "У этого врача больше нет свободного времени", status=404)
+        raise RequestRejected(Reason.NOT_FOUND, "У этого врача больше нет свободного времени", status=404)
 
 
 def _doctor_key(doctor: etree._Element) -> str:

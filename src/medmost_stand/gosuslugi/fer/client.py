@@ -9,15 +9,15 @@ from typing import Any
 import aiohttp
 from lxml import etree
 
-from medmost_stand.gosuslugi.fer.envelope import V2, question
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.gosuslugi.fer.envelope import V2, build_request
+from medmost_stand.rejection import Reason, RequestRejected
 
-PATIENCE = 15.0
+TIMEOUT_SECONDS = 15.0
 """Seconds that the hub waits for a response before it disconnects."""
-AWAY = "Поликлиника сейчас не отвечает: попробуйте позже"
+UNAVAILABLE_MESSAGE = "Поликлиника сейчас не отвечает: попробуйте позже"
 
 
-class Dialogue:
+class HubSession:
     """One citizen's booking session with the clinic's system at `address`."""
 
     def __init__(self, address: str) -> None:
@@ -28,16 +28,16 @@ class Dialogue:
         method: str,
         fields: Mapping[str, Any],
         *,
-        timeout_seconds: float = PATIENCE,
+        timeout_seconds: float = TIMEOUT_SECONDS,
         namespace: str = V2,
     ) -> etree._Element:
         """Call a method and return the response envelope.
 
         Raises:
-            Refusal: There is no valid response, or it is a rejection. The message is for the citizen.
+            RequestRejected: There is no valid response, or it is a rejection. The message is for the citizen.
         """
         headers = {"Content-Type": "text/xml; charset=utf-8", "SOAPAction": f'"{method}"'}
-        body = question(method, {"Session_ID": self._session, **fields}, namespace)
+        body = build_request(method, {"Session_ID": self._session, **fields}, namespace)
         try:
             async with (
                 aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=timeout_seconds)) as session,
@@ -45,11 +45,11 @@ class Dialogue:
             ):
                 envelope = etree.fromstring(await response.read(), etree.XMLParser(resolve_entities=False))
         except (aiohttp.ClientError, TimeoutError, etree.XMLSyntaxError):
-            raise Refusal(Reason.UNAVAILABLE, AWAY) from None
+            raise RequestRejected(Reason.UNAVAILABLE, UNAVAILABLE_MESSAGE) from None
         if text_of(envelope, "Status_Code") not in ("", "SUCCESS"):  # as clients of the live services read it
-            raise Refusal(Reason.SLOT_TAKEN, text_of(envelope, "Comment") or AWAY)
+            raise RequestRejected(Reason.SLOT_TAKEN, text_of(envelope, "Comment") or UNAVAILABLE_MESSAGE)
         if envelope.find(".//{*}errorCode") is not None or envelope.find(".//{*}Fault") is not None:
-            raise Refusal(Reason.SLOT_TAKEN, text_of(envelope, "errorMessage") or AWAY)
+            raise RequestRejected(Reason.SLOT_TAKEN, text_of(envelope, "errorMessage") or UNAVAILABLE_MESSAGE)
         return envelope
 
 

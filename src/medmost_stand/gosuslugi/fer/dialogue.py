@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from medmost_stand.clock import Clock
 from medmost_stand.dialect import Body
 
-LIFE_SECONDS = 15 * 60  # assumed, because the real session lifetime is not published
-MOST = 10_000
+SESSION_LIFETIME_SECONDS = 15 * 60  # assumed, because the real session lifetime is not published
+CLEANUP_THRESHOLD = 10_000
 
 
-class Refused(Exception):
+class FerError(Exception):
     """An error response. Codes come from public mocks, except for the simulator's own `SIM_` codes."""
 
     def __init__(self, code: str, text: str) -> None:
@@ -25,37 +25,37 @@ NO_DATA, TIMED_OUT, NO_REFERRAL = "ERROR_NO_DATA_FOUND", "ERROR_SESSION_TIMED_OU
 
 
 @dataclass(frozen=True, slots=True)
-class Dialogue:
+class BookingSession:
     policy: Body
     patient_id: str
     until: float
 
 
-class Dialogues:
+class BookingSessions:
     """Sessions by `Session_ID`. The client chooses the ID, and `GetPatientInfo` starts the session."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._sessions: dict[str, Dialogue] = {}
+        self._sessions: dict[str, BookingSession] = {}
 
-    def begin(self, session_id: str, policy: Body) -> Dialogue:
+    def begin(self, session_id: str, policy: Body) -> BookingSession:
         now = self._clock.seconds()
-        if len(self._sessions) >= MOST:
+        if len(self._sessions) >= CLEANUP_THRESHOLD:
             self._sessions = {
                 key: dialogue for key, dialogue in self._sessions.items() if dialogue.until > now
             }
-        session = Dialogue(policy, str(uuid.uuid4()), now + LIFE_SECONDS)
+        session = BookingSession(policy, str(uuid.uuid4()), now + SESSION_LIFETIME_SECONDS)
         self._sessions[session_id] = session
         return session
 
-    def of(self, session_id: str) -> Dialogue:
+    def of(self, session_id: str) -> BookingSession:
         """Return a session. Raise Refused (`TIMED_OUT`) if it has expired or does not exist."""
         session = self.known(session_id)
         if session is None:
-            raise Refused(TIMED_OUT, "Сессия не найдена или истекла: начните с GetPatientInfo")
+            raise FerError(TIMED_OUT, "Сессия не найдена или истекла: начните с GetPatientInfo")
         return session
 
-    def known(self, session_id: str) -> Dialogue | None:
+    def known(self, session_id: str) -> BookingSession | None:
         """Return a session, or None if it has expired or does not exist."""
         session = self._sessions.get(session_id)
         return session if session is not None and session.until > self._clock.seconds() else None

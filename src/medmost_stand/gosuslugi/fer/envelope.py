@@ -10,12 +10,12 @@ from lxml import etree
 
 SOAP = "http://schemas.xmlsoap.org/soap/envelope/"
 ADDRESSING = "http://www.w3.org/2005/08/addressing"
-V2, V1, HOUSE = (
+V2, V1, HOUSE_CALLS = (
     "http://www.rt-eu.ru/med/er/v2_0",
     "http://www.rt-eu.ru/med/er/",
     "http://www.rt-eu.ru/med/hc/",
 )
-NAMESPACES = (V2, V1, HOUSE)
+NAMESPACES = (V2, V1, HOUSE_CALLS)
 
 Values = str | Mapping[str, Any] | Sequence[Mapping[str, Any]] | None
 """An element's content: text, child elements by name, or a list of repeated elements."""
@@ -26,7 +26,7 @@ class SoapFault(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class SoapRequest:
     """A parsed request.
 
     Attributes:
@@ -57,7 +57,7 @@ class Asked:
         return [(element.text or "").strip() for element in self.fields.iter(f"{{*}}{name}")]
 
 
-def parse(raw: bytes, action: str) -> Asked:
+def parse(raw: bytes, action: str) -> SoapRequest:
     """Parse a request. Raise SoapFault if it is not a SOAP 1.1 envelope with a body element."""
     parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=False)
     try:
@@ -72,10 +72,10 @@ def parse(raw: bytes, action: str) -> Asked:
     method = name.localname.removesuffix("Request") or action.strip('"').rpartition("/")[2]
     namespace = name.namespace if name.namespace in NAMESPACES else V2
     message_id = root.find(f".//{{{ADDRESSING}}}MessageID")
-    return Asked(method, namespace or V2, first, None if message_id is None else message_id.text)
+    return SoapRequest(method, namespace or V2, first, None if message_id is None else message_id.text)
 
 
-def answer(request: Asked, fields: Mapping[str, Any]) -> bytes:
+def build_response(request: SoapRequest, fields: Mapping[str, Any]) -> bytes:
     """Build `<Method>Response` in the request's namespace, with a reference to its `MessageID`."""
     envelope = etree.Element(f"{{{SOAP}}}Envelope", nsmap={"soap": SOAP, None: request.namespace})
     if request.message_id:
@@ -88,7 +88,7 @@ def answer(request: Asked, fields: Mapping[str, Any]) -> bytes:
     return bytes(etree.tostring(envelope, xml_declaration=True, encoding="UTF-8"))
 
 
-def question(method: str, fields: Mapping[str, Any], namespace: str = V2) -> bytes:
+def build_request(method: str, fields: Mapping[str, Any], namespace: str = V2) -> bytes:
     """Build the hub's `<Method>Request` to a clinic's system. `namespace` selects the protocol version."""
     envelope = etree.Element(f"{{{SOAP}}}Envelope", nsmap={"soap": SOAP, None: namespace})
     etree.SubElement(envelope, f"{{{SOAP}}}Header")

@@ -16,13 +16,19 @@ from medmost_stand.desk import PersonDesk
 from medmost_stand.dialect import Body
 from medmost_stand.effects import Actor
 from medmost_stand.gosuslugi.booking import Booking
-from medmost_stand.gosuslugi.fer.dialogue import NO_DATA, NO_REFERRAL, Dialogue, Dialogues, Refused
-from medmost_stand.gosuslugi.fer.envelope import V1, Asked
+from medmost_stand.gosuslugi.fer.dialogue import (
+    NO_DATA,
+    NO_REFERRAL,
+    BookingSession,
+    BookingSessions,
+    FerError,
+)
+from medmost_stand.gosuslugi.fer.envelope import V1, SoapRequest
 from medmost_stand.record import Record
-from medmost_stand.refusal import Refusal
+from medmost_stand.rejection import RequestRejected
 from medmost_stand.system import System
 
-Answer = dict[str, Any]
+ResponseFields = dict[str, Any]
 SUCCESS = {"Status": {"Status_Code": "SUCCESS"}}
 STATUSES = {"ARRIVED": "Прибыл", "DONE": "Завершён", "NOSHOW": "Не явился", "CANCELLED": "Отменена"}
 """The statuses of `UpdateAppointmentStatus`. They are assumed, because the real values are not known."""
@@ -34,8 +40,8 @@ class Methods:
     def __init__(self, system: System, desk: PersonDesk) -> None:
         self._system, self._desk = system, desk
         self._booking = Booking(system)
-        self._dialogues = Dialogues(system.clock)
-        self.table: Mapping[str, Callable[[Asked], Answer]] = {
+        self._dialogues = BookingSessions(system.clock)
+        self.table: Mapping[str, Callable[[SoapRequest], ResponseFields]] = {
             "GetPatientInfo": self.patient,
             "GetPatientInfoBySnils": self.patient,
             "IdentifyPatientByPhone": self.patient,
@@ -53,7 +59,7 @@ class Methods:
         }
 
     # ------------------------------------------------------------ patients
-    def patient(self, request: Asked) -> Answer:
+    def patient(self, request: SoapRequest) -> ResponseFields:
         """Identify the patient and start a session.
 
         The request must have a policy number or СНИЛС with the birth date, or a phone number with the last
@@ -75,7 +81,7 @@ class Methods:
             ):
                 dialogue = self._dialogues.begin(request.text("Session_ID"), policy)
                 return {"Session_ID": request.text("Session_ID"), "Patient_Id": dialogue.patient_id}
-        raise Refused(NO_DATA, "Пациент с такими данными не найден")
+        raise FerError(NO_DATA, "Пациент с такими данными не найден")
 
     def _policies(self, identity: Mapping[str, str]) -> list[Body]:
         """Return the candidate policies, valid ones first."""
@@ -96,7 +102,7 @@ class Methods:
         return sorted(policies, key=lambda policy: bool(policy.get("Статус") != "Действует"))
 
     # ------------------------------------------------------------ availability
-    def organizations(self, request: Asked) -> Answer:
+    def organizations(self, request: SoapRequest) -> ResponseFields:
         dialogue = self._require_session(request)
         oids = {str(item["OID организации"]) for item in self._booking.open_schedules()}
         attached = str(dialogue.policy.get("Поликлиника прикрепления") or "")
@@ -124,7 +130,7 @@ class Methods:
                     entries.append(entry)
         return {**_session_field(request), "MO_List": {"MO": entries}}
 
-    def posts(self, request: Asked) -> Answer:
+    def posts(self, request: SoapRequest) -> ResponseFields:
         """List a clinic's positions by the portal's specialty codes. The real hub uses НСИ position codes."""
         self._require_session(request)
         oid = request.text("MO_Id")
@@ -134,13 +140,13 @@ class Methods:
             if schedule["OID организации"] == oid and schedule.get("Код специальности")
         }
         if not names:
-            raise Refused(NO_DATA, "В этой организации никто не принимает по записи")
+            raise FerError(NO_DATA, "В этой организации никто не принимает по записи")
         return {
             **_session_field(request),
             "Post": [{"Post_Id": code, "Post_Name": name} for code, name in sorted(names.items())],
         }
 
-    def resources(self, request: Asked) -> Answer:
+    def resources(self, request: SoapRequest) -> ResponseFields:
         """List the doctors in the requested positions, with their available days or a reason for none."""
         self._require_session(request)
         oids, posts = set(request.anywhere("MO_OID")), set(request.anywhere("Post_Id"))
@@ -154,12 +160,12 @@ class Methods:
             if resources:
                 entries.append({"MO_OID": oid, "Resource_Available": {"Resource": resources}})
         if not entries:
-            raise Refused(NO_DATA, "Врачей на этих должностях нет")
+            raise FerError(NO_DATA, "Врачей на этих должностях нет")
         return {**_session_field(request), "MO_Resource_List": {"MO_Available": entries}}
 
-    def _resource(self, schedule: Body, request: Asked) -> Answer:
+    def _resource(self, schedule: Body, request: SoapRequest) -> ResponseFields:
         days = sorted({starts.date() for starts, _ in self._free_slots(schedule, request)})
-        resource: Answer = {
+        resource: ResponseFields = {
             "Specialist": {
                 "Last_Name": schedule.get("Фамилия врача"),
                 "First_Name": schedule.get("Имя врача"),
@@ -173,7 +179,7 @@ class Methods:
             }
         return resource | {"No_Schedule_Reason": {"No_Schedule_Reason_Code": "NO_FREE_SLOTS"}}
 
-    def schedule(self, request: Asked) -> Answer:
+    def schedule(self, request: SoapRequest) -> ResponseFields:
         self._require_session(request)
         doctors = {_digits(item) for item in request.anywhere("Specialist_SNILS")}
         slots = []
@@ -190,18 +196,18 @@ class Methods:
                         {"Slot_Id": self._slot_id(slot), "VisitTime": visit_time, "Room": item.get("Кабинет")}
                     )
         if not slots:
-            raise Refused(NO_DATA, "Свободного времени нет")
+            raise FerError(NO_DATA, "Свободного времени нет")
         return {
             **_session_field(request),
             "Schedule": {"Slots": sorted(slots, key=lambda item: str(item["VisitTime"]))},
         }
 
     # ------------------------------------------------------------ bookings
-    def create(self, request: Asked) -> Answer:
+    def create(self, request: SoapRequest) -> ResponseFields:
         dialogue = self._require_session(request)
         slot = self._system.shelves["slots"].records.get(request.text("Slot_Id"))
         if slot is None or slot.deleted:
-            raise Refused(NO_DATA, "Такого времени приёма нет")
+            raise FerError(NO_DATA, "Такого времени приёма нет")
         body = slot.fields()
         for schedule in self._booking.open_schedules():
             if schedule["Расписание"] == body["Расписание"]:
@@ -210,9 +216,9 @@ class Methods:
                 )
                 record = self._desk.do("POST", "visits", None, visit, None)
                 return {**_session_field(request), **SUCCESS, "Book_Id_Mis": record.id, "Slot_Id": slot.id}
-        raise Refused(NO_DATA, "К этому врачу через портал не записывают")
+        raise FerError(NO_DATA, "К этому врачу через портал не записывают")
 
-    def cancel(self, request: Asked) -> Answer:
+    def cancel(self, request: SoapRequest) -> ResponseFields:
         """Cancel a visit.
 
         If the session has a patient, the visit must be theirs. Otherwise, `Book_Id_Mis` is sufficient.
@@ -221,44 +227,44 @@ class Methods:
         record = self._visit(request)
         body = record.fields()
         if dialogue is not None and body.get("Номер полиса") != dialogue.policy["Номер полиса"]:
-            raise Refused(NO_DATA, "Такой записи у пациента нет")
+            raise FerError(NO_DATA, "Такой записи у пациента нет")
         canceled = {**body, "Статус записи": "Отменена", "Причина отмены": "Отменена пациентом"}
         self._desk.do("PUT", "visits", record.id, canceled, None)
         return {**_session_field(request), **SUCCESS, "Book_Id_Mis": record.id}
 
-    def update(self, request: Asked) -> Answer:
+    def update(self, request: SoapRequest) -> ResponseFields:
         """Update a visit's status as reported by the clinic's system. No session is required."""
         status = STATUSES.get(request.text("Status") or request.text("Status_Code"))
         if status is None:
-            raise Refused("SIM_UNKNOWN_STATUS", f"Статус может быть: {', '.join(STATUSES)}")
+            raise FerError("SIM_UNKNOWN_STATUS", f"Статус может быть: {', '.join(STATUSES)}")
         record = self._visit(request)
         self._desk.do("PUT", "visits", record.id, {**record.fields(), "Статус записи": status}, None)
         return {**_session_field(request), **SUCCESS, "Book_Id_Mis": record.id}
 
-    def referral(self, request: Asked) -> Answer:
+    def referral(self, request: SoapRequest) -> ResponseFields:
         """Reject the request, because the simulated portal has no referrals."""
         self._require_session(request)
-        raise Refused(NO_REFERRAL, "Направление не найдено")
+        raise FerError(NO_REFERRAL, "Направление не найдено")
 
-    def house_call(self, request: Asked) -> Answer:
+    def house_call(self, request: SoapRequest) -> ResponseFields:
         """Reject the request, because house calls are not simulated."""
         self._require_session(request)
-        raise Refused(NO_DATA, "Вызов врача на дом недоступен")
+        raise FerError(NO_DATA, "Вызов врача на дом недоступен")
 
     # ------------------------------------------------------------ helpers
     async def committed(self) -> None:
         await self._system.storage.committed()
 
-    def _require_session(self, request: Asked) -> Dialogue:
+    def _require_session(self, request: SoapRequest) -> BookingSession:
         return self._dialogues.of(request.text("Session_ID"))
 
-    def _visit(self, request: Asked) -> Record:
+    def _visit(self, request: SoapRequest) -> Record:
         record = self._system.shelves["visits"].records.get(request.text("Book_Id_Mis"))
         if record is None or record.deleted:
-            raise Refused(NO_DATA, "Такой записи нет")
+            raise FerError(NO_DATA, "Такой записи нет")
         return record
 
-    def _free_slots(self, schedule: Body, request: Asked) -> list[tuple[datetime, Body]]:
+    def _free_slots(self, schedule: Body, request: SoapRequest) -> list[tuple[datetime, Body]]:
         first, last = _parse_day(request.text("Start_Date_Range")), _parse_day(request.text("End_Date_Range"))
         early, late = request.text("Start_Time_Range") or "00:00:00", request.text("End_Time_Range") or "24"
         return [
@@ -280,16 +286,18 @@ class HubMethods:
 
     def __init__(self, system: System) -> None:
         self._system = system
-        self.table: Mapping[str, Callable[[Asked], Answer]] = {"UpdateAppointmentStatus": self.update}
+        self.table: Mapping[str, Callable[[SoapRequest], ResponseFields]] = {
+            "UpdateAppointmentStatus": self.update
+        }
 
-    def update(self, request: Asked) -> Answer:
+    def update(self, request: SoapRequest) -> ResponseFields:
         """Update the status of the citizen's visit, and store any comment as the cancellation reason."""
         status = STATUSES.get(request.text("Status") or request.text("Status_Code"))
         if status is None:
-            raise Refused("SIM_UNKNOWN_STATUS", f"Статус может быть: {', '.join(STATUSES)}")
+            raise FerError("SIM_UNKNOWN_STATUS", f"Статус может быть: {', '.join(STATUSES)}")
         record = self._system.shelves["visits"].records.get(request.text("Book_Id_Mis"))
         if record is None or record.deleted:
-            raise Refused(NO_DATA, "Такой записи нет")
+            raise FerError(NO_DATA, "Такой записи нет")
         body = record.fields() | {"Статус записи": status}
         if request.text("Comment"):
             body["Причина отмены"] = request.text("Comment")
@@ -300,9 +308,9 @@ class HubMethods:
         await self._system.storage.committed()
 
 
-def refusal_of(refusal: Refusal) -> Refused:
+def to_fer_error(rejection: RequestRejected) -> FerError:
     """Convert a rejection by the portal's rules to a КУ ФЭР error with a `SIM_` code."""
-    return Refused(f"SIM_{refusal.reason.name}", refusal.text)
+    return FerError(f"SIM_{rejection.reason.name}", rejection.text)
 
 
 _IDENTITY_FIELDS = {"Last_Name": "Фамилия", "First_Name": "Имя", "Middle_Name": "Отчество", "SNILS": "СНИЛС"}
@@ -347,5 +355,5 @@ def _parse_day(text: str) -> date | None:
     return (moment.astimezone(MOSCOW) if moment.tzinfo is not None else moment).date()
 
 
-def _session_field(request: Asked) -> Answer:
+def _session_field(request: SoapRequest) -> ResponseFields:
     return {"Session_ID": request.text("Session_ID")}

@@ -6,10 +6,10 @@ from aiohttp import web
 
 from medmost_stand.api import Parameter, Route
 from medmost_stand.call import Call
-from medmost_stand.gosuslugi.fer.dialogue import Refused
-from medmost_stand.gosuslugi.fer.envelope import V2, Asked, SoapFault, answer, fault, parse
-from medmost_stand.gosuslugi.fer.methods import HubMethods, Methods, refusal_of
-from medmost_stand.refusal import Refusal
+from medmost_stand.gosuslugi.fer.dialogue import FerError
+from medmost_stand.gosuslugi.fer.envelope import V2, SoapFault, SoapRequest, build_response, fault, parse
+from medmost_stand.gosuslugi.fer.methods import HubMethods, Methods, to_fer_error
+from medmost_stand.rejection import RequestRejected
 
 ADDRESS = "/fer/ErWebService"
 
@@ -36,10 +36,10 @@ class FerService:
                 "open",
                 parameters=(action,),
                 answers=responses,
-                answer_type="text/xml",
+                response_type="text/xml",
             ),
             Route(
-                "GET", ADDRESS, self.describe, "WSDL", "open", answers={200: "WSDL"}, answer_type="text/xml"
+                "GET", ADDRESS, self.describe, "WSDL", "open", answers={200: "WSDL"}, response_type="text/xml"
             ),
         ]
 
@@ -52,11 +52,11 @@ class FerService:
         except SoapFault as error:
             return _xml(fault(str(error)), 400)
         try:
-            response = answer(request, method(request))
-        except Refused as refused:
-            return _xml(answer(request, _error(request, refused)))
-        except Refusal as refusal:
-            return _xml(answer(request, _error(request, refusal_of(refusal))))
+            response = build_response(request, method(request))
+        except FerError as refused:
+            return _xml(build_response(request, _error(request, refused)))
+        except RequestRejected as rejection:
+            return _xml(build_response(request, _error(request, to_fer_error(rejection))))
         await self._methods.committed()
         return _xml(response)
 
@@ -106,7 +106,7 @@ class FerService:
         )
 
 
-def _error(request: Asked, refused: Refused) -> dict[str, object]:
+def _error(request: SoapRequest, refused: FerError) -> dict[str, object]:
     detail = {"errorCode": refused.code, "errorMessage": refused.text}
     return {"Session_ID": request.text("Session_ID"), "Error": {"errorDetail": detail}}
 

@@ -24,37 +24,37 @@ from lxml import etree
 
 from medmost_stand.api import Route, json_response
 from medmost_stand.call import Call
-from medmost_stand.gosuslugi.fer.client import PATIENCE, Dialogue, text_of
+from medmost_stand.gosuslugi.fer.client import TIMEOUT_SECONDS, HubSession, text_of
 from medmost_stand.gosuslugi.fer.envelope import V1, V2
-from medmost_stand.refusal import Reason, Refusal
+from medmost_stand.rejection import Reason, RequestRejected
 
-SPEAKS: Final = {1: V1, 2: V2}
-KEPT: Final = 100
+NAMESPACE_BY_VERSION: Final = {1: V1, 2: V2}
+MAX_RECORDED_CALLS: Final = 100
 """The number of recent calls that `GET /stand/fer` returns."""
-NEVER: Final = "0"
+NONEXISTENT_SLOT: Final = "0"
 """A slot ID that does not exist."""
 
 
-class Wrong(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class HubFaults(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The faults to inject into the next `count` actions."""
 
     repeat: bool = False
     twice: bool = False
     gone: bool = False
-    hang_up: Annotated[float, msgspec.Meta(gt=0, le=PATIENCE)] = PATIENCE
+    hang_up: Annotated[float, msgspec.Meta(gt=0, le=TIMEOUT_SECONDS)] = TIMEOUT_SECONDS
     dialect: Literal[1, 2] = 2
     count: Annotated[int, msgspec.Meta(ge=1)] = 1
 
 
-FINE: Final = Wrong()
+NO_FAULTS: Final = HubFaults()
 
 
-class HubTroubles:
+class HubFaultInjector:
     """A sender of booking and cancellation requests that injects the configured faults."""
 
     def __init__(self) -> None:
-        self._faults = FINE
-        self._calls: deque[dict[str, str]] = deque(maxlen=KEPT)
+        self._faults = NO_FAULTS
+        self._calls: deque[dict[str, str]] = deque(maxlen=MAX_RECORDED_CALLS)
         self._booked: dict[str, str] = {}  # policy number -> the holder's most recently booked slot
 
     def routes(self) -> list[Route]:
@@ -75,14 +75,14 @@ class HubTroubles:
         """Set the faults to inject. An empty object clears them."""
         body = await call.json()
         try:
-            faults = msgspec.convert(body, Wrong)
+            faults = msgspec.convert(body, HubFaults)
         except msgspec.ValidationError:
             text = (
                 "Можно: repeat, twice, gone (true или false), dialect (1 или 2), "
-                f"hang_up (секунды до {PATIENCE:g}), count (целое число от 1)"
+                f"hang_up (секунды до {TIMEOUT_SECONDS:g}), count (целое число от 1)"
             )
-            raise Refusal(Reason.BAD_REQUEST, text, status=400) from None
-        self._faults = faults if body else FINE
+            raise RequestRejected(Reason.BAD_REQUEST, text, status=400) from None
+        self._faults = faults if body else NO_FAULTS
         return await self.shown(call)
 
     async def shown(self, _: Call) -> web.Response:
@@ -90,27 +90,30 @@ class HubTroubles:
         return json_response(msgspec.json.encode({"calls": list(self._calls), "next": self._faults}))
 
     async def ask(
-        self, dialogue: Dialogue, method: str, fields: dict[str, str], patient: str
+        self, dialogue: HubSession, method: str, fields: dict[str, str], patient: str
     ) -> etree._Element:
         """Call a method for the holder of the policy `patient`, and return the last response.
 
         Raises:
-            Refusal: The last request was rejected or got no response.
+            RequestRejected: The last request was rejected or got no response.
         """
         faults = self._next_faults()
         if faults.gone and "Slot_Id" in fields:
             others = [slot for number, slot in self._booked.items() if number != patient]
-            fields = fields | {"Slot_Id": others[-1] if others else NEVER}
+            fields = fields | {"Slot_Id": others[-1] if others else NONEXISTENT_SLOT}
 
         async def send_once() -> etree._Element:
             entry = {"method": method, "answer": "hung up"}
             self._calls.append(entry)
             try:
                 response = await dialogue.ask(
-                    method, fields, timeout_seconds=faults.hang_up, namespace=SPEAKS[faults.dialect]
+                    method,
+                    fields,
+                    timeout_seconds=faults.hang_up,
+                    namespace=NAMESPACE_BY_VERSION[faults.dialect],
                 )
-            except Refusal as refusal:
-                entry["answer"] = refusal.text
+            except RequestRejected as rejection:
+                entry["answer"] = rejection.text
                 raise
             entry |= {"answer": text_of(response, "Status_Code"), "booking": text_of(response, "Book_Id_Mis")}
             return response
@@ -128,7 +131,9 @@ class HubTroubles:
             self._booked[patient] = fields["Slot_Id"]
         return last
 
-    def _next_faults(self) -> Wrong:
+    def _next_faults(self) -> HubFaults:
         faults = self._faults
-        self._faults = msgspec.structs.replace(faults, count=faults.count - 1) if faults.count > 1 else FINE
+        self._faults = (
+            msgspec.structs.replace(faults, count=faults.count - 1) if faults.count > 1 else NO_FAULTS
+        )
         return faults

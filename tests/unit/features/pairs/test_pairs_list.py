@@ -21,7 +21,11 @@ def app_of(here: Town) -> Any:
     engine: Any = here.engine
     engine.running = True  # the test runs the deliveries itself
     return SimpleNamespace(
-        database=here.database, context=here.context, engine=engine, bell=engine.bell, systems=here.systems
+        database=here.database,
+        context=here.context,
+        engine=engine,
+        wakeup=engine.wakeup,
+        systems=here.systems,
     )
 
 

@@ -27,7 +27,7 @@ from medmost.features.runs.audit.known_state import (
 from medmost.features.runs.audit.scan import prefetch_pages
 from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
 from medmost.features.runs.audit.scratch_db import ScratchDb
-from medmost.features.runs.audit.sql_compare import Comparison, Judged
+from medmost.features.runs.audit.sql_compare import ComparedObject, Comparison
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Page
 from medmost.systems.error_mapping import lost_response_error
@@ -66,7 +66,7 @@ def compare(
     gosuslugi: dict[str, Fields],
     emias: dict[str, Fields],
     bound: list[tuple[str, str]] | None = None,
-) -> tuple[dict[str, int], list[Judged]]:
+) -> tuple[dict[str, int], list[ComparedObject]]:
     digester = Digester(kind)
     with open_comparison(digester) as comparison:
         comparison.bind(bound or [])

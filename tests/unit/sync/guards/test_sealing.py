@@ -71,7 +71,7 @@ def app_of(here: Town) -> Any:
         database=here.database,
         systems=here.systems,
         engine=here.engine,
-        bell=here.engine.bell,
+        wakeup=here.engine.wakeup,
     )
 
 
@@ -191,7 +191,9 @@ async def test_other_record_for_webhook_is_quarantined(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         refs = await people(here, ANNA, BORIS)
         here.emias.mixes_up("policy", refs[ANNA][E], refs[BORIS][E], keep_id=False)
-        receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, "whsec_" + "AAAA" * 8)
+        receiver = Receiver(
+            here.context, here.database, here.emias, here.engine.wakeup, "whsec_" + "AAAA" * 8
+        )
         verdict = await receiver._ingest("m-1", "policy", {"id": refs[ANNA][E]})
         assert verdict == "later"
         assert await here.states("policy") == {"quarantined": 1, "level": 1}

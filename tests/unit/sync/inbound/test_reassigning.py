@@ -246,7 +246,7 @@ async def test_quarantined_correction_can_be_released(tmp_path: Path) -> None:
             database=here.database,
             systems=here.systems,
             engine=here.engine,
-            bell=here.engine.bell,
+            wakeup=here.engine.wakeup,
         )
         assert (await operate(app, "pairs.release", {"kind": "result", "key": key}))[0] == 0  # type: ignore[arg-type]
         await here.settles()
@@ -257,7 +257,7 @@ async def release_all(here: Town, kind: str) -> list[int]:
     """Release every quarantined record of a kind in turn and return the exit codes."""
     app: Any = SimpleNamespace(
         context=here.context, database=here.database, systems=here.systems, engine=here.engine,
-        bell=here.engine.bell,
+        wakeup=here.engine.wakeup,
     )  # fmt: skip
     query = "SELECT id FROM pair WHERE kind = ? AND state = 'quarantined' ORDER BY id"
     ids = [row[0] for row in await here.database.read(lambda tx: tx.execute(query, (kind,)).fetchall())]
@@ -513,7 +513,7 @@ async def test_delete_is_not_attributed_to_visit_kept_by_operator(tmp_path: Path
         (conflict,) = await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))
         app = SimpleNamespace(
             context=here.context, database=here.database, systems=here.systems, engine=here.engine,
-            bell=here.engine.bell,
+            wakeup=here.engine.wakeup,
         )  # fmt: skip
         assert (await operate(app, "conflicts.resolve", {"id": conflict.id, "take": "gosuslugi"}))[0] == 0  # type: ignore[arg-type]
         await here.settles()
@@ -536,7 +536,9 @@ async def test_late_webhook_for_quarantined_record_triggers_read(
             release.setattr(ingest, "is_correction", lambda *_: False)
             here.emias.edit("result", ref, conclusion="Норма")
             await here.settles()
-        receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, "whsec_" + "AAAA" * 8)
+        receiver = Receiver(
+            here.context, here.database, here.emias, here.engine.wakeup, "whsec_" + "AAAA" * 8
+        )
         await receiver._ingest("late", "result", {"id": ref, "version": late.version, "record": late.doc})
         await here.settles()
         assert patients(here, G, "result") == [BORIS]

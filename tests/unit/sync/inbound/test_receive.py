@@ -32,7 +32,7 @@ async def test_webhook_for_own_write_triggers_no_read(tmp_path: Path, news: bool
         await here.settles()
         (ref,) = here.gosuslugi.refs("policy")
         receiver = Receiver(
-            here.context, here.database, here.gosuslugi, here.engine.bell, "whsec_" + "AAAA" * 8
+            here.context, here.database, here.gosuslugi, here.engine.wakeup, "whsec_" + "AAAA" * 8
         )
         if news:
             here.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
@@ -72,7 +72,7 @@ async def test_concurrent_webhooks_share_a_transaction(tmp_path: Path) -> None:
             )
         await here.settles()
         receiver = Receiver(
-            here.context, here.database, here.gosuslugi, here.engine.bell, "whsec_" + "AAAA" * 8
+            here.context, here.database, here.gosuslugi, here.engine.wakeup, "whsec_" + "AAAA" * 8
         )
         refs = here.gosuslugi.refs("policy")
         for ref in refs:
@@ -97,7 +97,7 @@ async def test_outage_and_recovery_are_each_logged_once(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         ref = here.emias.put("policy", policy())
         await here.settles()
-        receiver = Receiver(here.context, here.database, here.emias, here.engine.bell, secret)
+        receiver = Receiver(here.context, here.database, here.emias, here.engine.wakeup, secret)
 
         async def send_webhooks(first: int, number: int, version: int) -> set[str]:
             verdicts = set()

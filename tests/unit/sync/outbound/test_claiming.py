@@ -20,7 +20,7 @@ from medmost.store import settings
 from medmost.store.controls import brakes, held_changes, stages
 from medmost.store.controls.brakes import Brake
 from medmost.store.history import journal
-from medmost.store.history.journal import Place
+from medmost.store.history.journal import JournalPosition
 from medmost.store.records import cursors
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
@@ -112,7 +112,7 @@ def test_create_waits_for_held_field(due: Bench) -> None:
 def test_kind_waits_while_its_records_are_merged_again(due: Bench, side: Side) -> None:
     """Only deliveries to the same system wait, and other kinds continue."""
     visits(due, 1)
-    task = Task(side, "policy", "phone", Place(0.0), due.clock.at)
+    task = Task(side, "policy", "phone", JournalPosition(0.0), due.clock.at)
     due.database.do(lambda tx: settings.set_setting(tx, TASKS_SETTING, msgspec.json.encode([task]).decode()))
     kinds = [claimed.kind for claimed in claims(due, choose=lambda tx, kinds, room, take: take([1, 2]))]
     assert kinds == (["visit"] if side is E else ["policy", "visit"])

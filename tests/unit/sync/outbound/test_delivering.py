@@ -171,14 +171,14 @@ async def test_results_and_claims_share_a_transaction() -> None:
     deliverer._results = [landed]
     deliverer.database.owed = {Side.EMIAS}
     await deliverer._commit(0)
-    assert (reported, deliverer.bell.rung, deliverer.database.writes[0]["claim_filter"]) == (
+    assert (reported, deliverer.wakeup.rung, deliverer.database.writes[0]["claim_filter"]) == (
         [[landed]],
         [],
         None,
     )
     deliverer.database.owed = {Side.GOSUSLUGI}
     await deliverer._commit(5)
-    assert (reported, deliverer.bell.rung) == ([[landed]], ["deliver.gosuslugi"])
+    assert (reported, deliverer.wakeup.rung) == ([[landed]], ["deliver.gosuslugi"])
 
 
 @pytest.mark.parametrize(("more", "room", "goes_on"), [(True, 5, True), (False, 5, False), (True, 0, False)])
@@ -250,7 +250,7 @@ async def test_unexpected_error_in_request_stops_loop() -> None:
     await asyncio.wait((task,))
     deliverer._on_request_done(task)
     assert not await deliverer._commit_and_dispatch()
-    assert deliverer.bell.rung == ["landed.emias"]
+    assert deliverer.wakeup.rung == ["landed.emias"]
 
 
 @pytest.mark.parametrize(("wake", "quiet"), [(None, True), (61.0, False)])
@@ -334,7 +334,7 @@ async def test_loop_stops_on_request(feed: Feed | None) -> None:
     deliverer._commit_and_dispatch = iterate
     async with asyncio.timeout(10):
         await deliverer.run(stop)
-    assert (deliverer.bell.waited, deliverer._feed_running) == (1, False)
+    assert (deliverer.wakeup.waited, deliverer._feed_running) == (1, False)
 
 
 async def test_shutdown_releases_unsent_requests() -> None:

@@ -49,7 +49,7 @@ class Clinic:
             context=here.context,
             database=here.database,
             engine=here.engine,
-            bell=here.engine.bell,
+            wakeup=here.engine.wakeup,
             systems=here.systems,
         )
 

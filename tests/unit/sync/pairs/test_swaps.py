@@ -85,7 +85,7 @@ async def resolve(here: Town, **decision: Any) -> None:
     app: Any = SimpleNamespace(
         context=here.context,
         database=here.database,
-        bell=here.engine.bell,
+        wakeup=here.engine.wakeup,
         engine=SimpleNamespace(running=True),
     )
     await resolve_conflict(app, ResolveConflict(id=conflict.id, **decision))

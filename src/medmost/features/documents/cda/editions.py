@@ -11,7 +11,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Fields
 from medmost.files.validation import validate_file
 from medmost.files.yaml_source import FileCodes, YamlSource
-from medmost.mapping.language import Title, Word
+from medmost.mapping.language import NonEmptyString, Title
 
 FILE_ERROR_CODES = FileCodes("MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", ("редакции", "edition"))
 BUILTIN_EDITIONS_DIR = Path(__file__).parent / "documents"
@@ -26,12 +26,12 @@ class Edition(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     """
 
     name: Title
-    kind: Word  # the data type of the source records
+    kind: NonEmptyString  # the data type of the source records
     when: Mapping[str, str] = {}  # field -> value that a record must have to use this edition
     ready: Mapping[str, str] = {}  # field -> value that a record must have before it can be signed
-    type: Word  # code in 1.2.643.5.1.13.13.11.1522
-    template_id: Word
-    at: Word  # the field with the time of the study or vaccination
+    type: NonEmptyString  # code in 1.2.643.5.1.13.13.11.1522
+    template_id: NonEmptyString
+    at: NonEmptyString  # the field with the time of the study or vaccination
     cancelled: bool = False  # the template can report that a registered study was canceled
     number: str = ""  # code in 1.2.643.5.1.13.13.11.1520, also the directory name
     folders: Sequence[Path] = ()

@@ -6,7 +6,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from medmost.operations.base import Act, Request, operation
+from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -36,7 +36,7 @@ class DictionaryLoad(Struct, kw_only=True):
 
 
 @operation("dictionaries.load", Right.SETTINGS)
-class LoadDictionaries(Act[list[DictionaryLoad]]):
+class LoadDictionaries(WriteOperation[list[DictionaryLoad]]):
     """Load dictionary versions"""
 
     dictionaries: list[DictionaryRows]

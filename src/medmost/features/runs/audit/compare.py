@@ -32,7 +32,7 @@ from medmost.features.runs.audit.recheck import RECHECK_DELAYS, Rechecker, Reche
 from medmost.features.runs.audit.scan import Reader
 from medmost.features.runs.audit.schemas import MISSING_AT, AuditReport, Finding, KindCounts
 from medmost.features.runs.audit.scratch_db import ScratchDb
-from medmost.features.runs.audit.sql_compare import Comparison, Judged
+from medmost.features.runs.audit.sql_compare import ComparedObject, Comparison
 from medmost.mapping.version import kind_hash
 from medmost.store.database import Database
 from medmost.sync.guards.brakes import count_at_side
@@ -162,14 +162,18 @@ class _Audit:
                 orphans = [item for item in batch if not any(item.refs.get(side) for side in unlisted)]
                 await self._classify_batch(kind, counts, orphans)
 
-    async def _classify_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[Judged]) -> None:
+    async def _classify_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[ComparedObject]) -> None:
         locations = [location for mismatch in batch for location in _locations(mismatch)]
         known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
         for mismatch in batch:
             self._classify(kind, counts, mismatch, known)
 
     def _classify(
-        self, kind: Kind, counts: KindCounts, mismatch: Judged, known: Mapping[RecordLocation, KnownPair]
+        self,
+        kind: Kind,
+        counts: KindCounts,
+        mismatch: ComparedObject,
+        known: Mapping[RecordLocation, KnownPair],
     ) -> None:
         """Count a mismatch as a replaced record or a known difference, or add it to the suspects."""
         owners = [known[location] for location in _locations(mismatch) if location in known]
@@ -230,7 +234,7 @@ def _verdict_without_recheck(suspect: Suspect, foreign: bool) -> RecheckVerdict:
     return RecheckVerdict(account="foreign" if foreign else suspect.what, finding=finding)
 
 
-def _locations(mismatch: Judged) -> list[RecordLocation]:
+def _locations(mismatch: ComparedObject) -> list[RecordLocation]:
     locations = [(side, ref) for side in BOTH if (ref := mismatch.refs.get(side))]
     return locations + [(locations[0][0], ref) for ref in mismatch.others]
 

@@ -97,7 +97,7 @@ async def _process_report(
     if request.repair and (report.findings or released):
         repaired = await repair(app.context, app.database, app.systems, report.findings)
         repaired.released = released
-        app.bell.ring("deliver.gosuslugi", "deliver.emias")
+        app.wakeup.ring("deliver.gosuslugi", "deliver.emias")
         await until_delivered(app)
     unresolved = report.findings if repaired is None else repaired.left
     await _update_gates(app, report, unresolved)
@@ -112,7 +112,7 @@ async def _process_report(
             tx, app, run, request.actor, report, {finding.kind for finding in unresolved}
         )
     )
-    app.bell.ring("notify")
+    app.wakeup.ring("notify")
     return result
 
 

@@ -156,7 +156,7 @@ WIDE_ROW_FACTOR = 4
 """The factor by which a row's memory use grows when it includes the field digests."""
 
 
-class Judged(msgspec.Struct, frozen=True):
+class ComparedObject(msgspec.Struct, frozen=True):
     """An object that was not in sync in the initial comparison."""
 
     what: str
@@ -351,7 +351,7 @@ class Comparison:
             what: n for what, n in counts.items() if what != "level"
         }
 
-    def mismatches(self) -> Iterator[list[Judged]]:
+    def mismatches(self) -> Iterator[list[ComparedObject]]:
         """Yield the objects that are not in sync, in batches."""
         connection = self._db.base
         connection.execute(
@@ -363,25 +363,27 @@ class Comparison:
         connection.execute(DUPLICATES)
         while rows := connection.fetchmany(BATCH):
             yield [
-                Judged("duplicate", {SIDES[side]: refs[0], SIDES[side].other: None}, {}, (), tuple(refs[1:]))
+                ComparedObject(
+                    "duplicate", {SIDES[side]: refs[0], SIDES[side].other: None}, {}, (), tuple(refs[1:])
+                )
                 for side, refs in rows
             ]
 
     def _mismatch_from_row(
         self, what: str, g: str | None, gv: int | None, e: str | None, ev: int | None, mask: int
-    ) -> Judged:
+    ) -> ComparedObject:
         fields = tuple(name for index, name in enumerate(self._names) if int(mask) >> index & 1)
         refs, versions = {Side.GOSUSLUGI: g, Side.EMIAS: e}, {Side.GOSUSLUGI: gv, Side.EMIAS: ev}
-        return Judged(what, refs, versions, fields if what == "differing" else ())
+        return ComparedObject(what, refs, versions, fields if what == "differing" else ())
 
-    def orphans(self, field: str, parent: Comparison) -> Iterator[list[Judged]]:
+    def orphans(self, field: str, parent: Comparison) -> Iterator[list[ComparedObject]]:
         """Yield batches of records whose `field` refers to an object that is missing from their system."""
         connection = self._db.base
         column = f"p{self._parents.index(field)}"
         connection.execute(ORPHANS.format(seen=self.seen, field=column, parent=parent.seen, now=self._now))
         while rows := connection.fetchmany(BATCH):
             yield [
-                Judged(
+                ComparedObject(
                     "orphan", {SIDES[side]: ref, SIDES[side].other: None}, {SIDES[side]: version}, (field,)
                 )
                 for side, ref, version in rows

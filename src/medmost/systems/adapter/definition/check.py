@@ -13,7 +13,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values import paths
 from medmost.files.validation import suggest_spelling
 from medmost.files.yaml_source import YamlSource
-from medmost.systems.adapter.definition.language import WHOLE, Request, SystemFile
+from medmost.systems.adapter.definition.language import ROOT_PATH, Request, SystemFile
 from medmost.systems.adapter.templates import names_in, names_in_body
 
 _COMMON_PLACEHOLDERS = ("collection", "session")
@@ -74,7 +74,7 @@ class _Validator:
     # Paths and URLs
     def _places(self) -> Iterator[_LineError]:
         for where, place in self._texts("place"):
-            whole = place == WHOLE and where.endswith(".items")
+            whole = place == ROOT_PATH and where.endswith(".items")
             if not whole and paths.parse(place) is None:
                 yield self._error(
                     where,

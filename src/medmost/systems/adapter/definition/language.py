@@ -17,18 +17,18 @@ import msgspec
 from msgspec import Meta
 
 from medmost.domain.errors import Meaning
-from medmost.systems.adapter.paths import Value, place_reader
+from medmost.systems.adapter.paths import Value, path_reader
 from medmost.systems.error_mapping import RemoteError
 
 _STATUS_WITH_TEXT = re.compile(r"([1-5]\d\d) (.+)", re.DOTALL)
 
-WHOLE = "."
+ROOT_PATH = "."
 """The path that refers to the entire response body."""
-Word = Annotated[str, Meta(min_length=1)]
-Place = Annotated[str, Meta(min_length=1, extra={"is": "place"})]
+NonEmptyString = Annotated[str, Meta(min_length=1)]
+FieldPath = Annotated[str, Meta(min_length=1, extra={"is": "place"})]
 Address = Annotated[str, Meta(min_length=1, extra={"is": "address"})]
 Method = Literal["GET", "POST", "PUT", "PATCH", "DELETE"]
-Sign = Place | dict[Place, Value | tuple[Value, ...]]
+Sign = FieldPath | dict[FieldPath, Value | tuple[Value, ...]]
 Entry = int | str
 """An HTTP status, a system's error code, or a status and part of the reason, such as `409 HAPI-0989`."""
 Body = dict[str, Any]
@@ -53,16 +53,16 @@ def _messages(value: Any, name: str = "", *, lists: bool = False) -> Iterator[tu
             yield from _messages(element, f"{name}.{key}" if name else key, lists=lists)
 
 
-class Words(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+class FileSection(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
     """The base class for a section of the file. Unknown keywords are rejected."""
 
 
-class Title(Words, frozen=True):
-    ru: Word
-    en: Word
+class Title(FileSection, frozen=True):
+    ru: NonEmptyString
+    en: NonEmptyString
 
 
-class Login(Words, frozen=True):
+class Login(FileSection, frozen=True):
     """How we say who we are.
 
     Secrets stand in `systems.toml`; `esia` and `client credentials` know their own form. A session's token
@@ -73,28 +73,28 @@ class Login(Words, frozen=True):
     at: Address | None = None
     body: Body | None = None  # session: the login request, with {client_id} and {client_secret}
     # The same as a form. For `client credentials`, additional parameters such as `scope`.
-    form: dict[str, Word] = {}
+    form: dict[str, NonEmptyString] = {}
     # session: the login request headers. {basic} is the Basic encoding of the credentials.
-    headers: dict[str, Word] = {}
-    token: Place | None = None  # session: the path of the token in the response
-    cookie: Word | None = None  # session: the cookie that contains the token
-    seconds: Place | None = None  # session: the path of the token lifetime in the response
-    header: Word | None = None  # the header for the raw token, instead of Authorization
-    key_id: Word | None = None  # smart: the `kid` of the public key registered on the server
-    scheme: Word | None = None  # the authentication scheme, instead of Bearer
+    headers: dict[str, NonEmptyString] = {}
+    token: FieldPath | None = None  # session: the path of the token in the response
+    cookie: NonEmptyString | None = None  # session: the cookie that contains the token
+    seconds: FieldPath | None = None  # session: the path of the token lifetime in the response
+    header: NonEmptyString | None = None  # the header for the raw token, instead of Authorization
+    key_id: NonEmptyString | None = None  # smart: the `kid` of the public key registered on the server
+    scheme: NonEmptyString | None = None  # the authentication scheme, instead of Bearer
     # Error codes that indicate an expired token, in addition to status 401.
     expired: tuple[Entry, ...] = ()
 
 
-class Version(Words, frozen=True):
-    at: Place
+class Version(FileSection, frozen=True):
+    at: FieldPath
     order: Literal["number", "time"] = "number"
-    tag: Place | None = None  # the value for preconditions, if it differs from the version
+    tag: FieldPath | None = None  # the value for preconditions, if it differs from the version
 
 
-class Changed(Words, frozen=True):
-    at: Place
-    by: Place | None = None  # the path of the last change's author
+class Changed(FileSection, frozen=True):
+    at: FieldPath
+    by: FieldPath | None = None  # the path of the last change's author
     form: Literal[
         "time ISO",
         "time UTC",
@@ -105,22 +105,22 @@ class Changed(Words, frozen=True):
         "seconds since 1970",
         "milliseconds since 1970",
     ] = msgspec.field(name="as", default="time ISO")
-    zone: Word = "Europe/Moscow"  # for timestamps without a time zone
+    zone: NonEmptyString = "Europe/Moscow"  # for timestamps without a time zone
 
 
-class RecordId(Words, frozen=True):
-    at: Place
+class RecordId(FileSection, frozen=True):
+    at: FieldPath
     # The type of the ID in request bodies.
     form: Literal["text", "number"] = msgspec.field(name="as", default="text")
 
 
-class Record(Words, frozen=True):
+class Record(FileSection, frozen=True):
     """What the system itself writes about a record."""
 
-    id: Place | RecordId
+    id: FieldPath | RecordId
     version: Version
     changed: Changed
-    origin: Place | None = None  # the origin ID in records that medmost creates
+    origin: FieldPath | None = None  # the origin ID in records that medmost creates
     deleted: Sign | None = None
     sent: tuple[OwnWord, ...] = ()  # metadata that an update must include
 
@@ -129,57 +129,57 @@ class Record(Words, frozen=True):
         return self.id if isinstance(self.id, str) else self.id.at
 
 
-class Pages(Words, frozen=True):
+class Pages(FileSection, frozen=True):
     """`token` and `link`: the answer names the next page.
 
     `border`: the next page begins at the last stamp seen. `whole`: one answer holds all that was asked for.
     """
 
     by: Literal["token", "link", "border", "whole"]
-    at: Place | None = None
-    total: Place | None = None
+    at: FieldPath | None = None
+    total: FieldPath | None = None
     # The path of the page size in the response, or a fixed page size.
-    size: Place | int | None = None
+    size: FieldPath | int | None = None
     more: Sign | None = None  # true if another page follows
-    count: Place | None = None  # the number of pages
+    count: FieldPath | None = None  # the number of pages
     first: Literal[0, 1] = 0  # the index of the first page or row
 
 
-class ListWords(Words, frozen=True):
+class ListWords(FileSection, frozen=True):
     ask: Body
-    items: Place  # WHOLE if the response body is the list
+    items: FieldPath  # WHOLE if the response body is the list
     pages: Pages
     method: Method = "GET"  # POST sends the parameters in the body
     at: Address = "{records}"
     next: Body = {}
     # The value of {since} in the first cycle, if its parameter has other filters and cannot be omitted.
     since: Literal[1970] | None = None
-    record: Place | None = None  # the path of the record within an item
+    record: FieldPath | None = None  # the path of the record within an item
     skip: Sign | None = None  # matches items that are not records of the list
     rows: Literal["whole", "short"] = "whole"  # short: each record is fetched by ID
     order: Literal["changed", "any"] = "changed"  # any: the list is not sorted by modification time
-    clock: Place | None = None  # the server time; defaults to the Date header
+    clock: FieldPath | None = None  # the server time; defaults to the Date header
     empty: tuple[Entry, ...] = ()  # statuses or codes that indicate an empty result
 
 
-class Tombstones(Words, frozen=True):
+class Tombstones(FileSection, frozen=True):
     """A list of deletes, for systems whose own list leaves deleted records out."""
 
     at: Address
     ask: Body
-    items: Place
-    id: Place
-    version: Place | None = None  # without it, a record restored under the same ID is not detected
+    items: FieldPath
+    id: FieldPath
+    version: FieldPath | None = None  # without it, a record restored under the same ID is not detected
     method: Method = "GET"
-    where: dict[Place, Value | tuple[Value, ...]] = {}
-    next: Place | None = None
+    where: dict[FieldPath, Value | tuple[Value, ...]] = {}
+    next: FieldPath | None = None
 
 
-class Request(Words, frozen=True, dict=True):
+class Request(FileSection, frozen=True, dict=True):
     method: Method | None = None
     at: Address | None = None
-    ask: dict[str, Word] = {}  # query parameters
-    headers: dict[str, Word] = {}
+    ask: dict[str, NonEmptyString] = {}  # query parameters
+    headers: dict[str, NonEmptyString] = {}
     body: Body | None = None  # `{record}` is the record
 
 
@@ -196,9 +196,9 @@ class Read(Request, frozen=True):
 class SignedDocument(Read, frozen=True):
     """Where the system hands over the signed file of a record: places in the answer, each with base64."""
 
-    file: Place = "file"
-    doctor: Place = "signatures.doctor"  # both signatures are detached CMS
-    organization: Place = "signatures.organization"
+    file: FieldPath = "file"
+    doctor: FieldPath = "signatures.doctor"  # both signatures are detached CMS
+    organization: FieldPath = "signatures.organization"
 
 
 class Write(Request, frozen=True):
@@ -213,35 +213,35 @@ class Write(Request, frozen=True):
 
 
 class Create(Write, frozen=True):
-    id: Place | None = None  # the path of the new ID, if the response contains only the ID
+    id: FieldPath | None = None  # the path of the new ID, if the response contains only the ID
 
 
 class Change(Write, frozen=True):
     sends: Literal["whole record", "changed members"] = "whole record"
 
 
-class Bulk(Words, frozen=True):
+class Bulk(FileSection, frozen=True):
     """One call for many writes. The system answers each of them, in the order in which they were sent."""
 
     at: Address
     most: Annotated[int, Meta(ge=2)]  # the maximum number of writes per request
     body: Body  # includes {writes}, the list of writes
-    answers: Place  # the path of the result list in the response
+    answers: FieldPath  # the path of the result list in the response
     create: Body | None = None  # one list item, with the placeholders of `create` or `change`
     change: Body | None = None
-    status: Place = "status"  # the path of the status in a result
-    record: Place = "record"
-    refusal: Place | None = None  # the path of the body that `errors` reads; defaults to the result
+    status: FieldPath = "status"  # the path of the status in a result
+    record: FieldPath = "record"
+    refusal: FieldPath | None = None  # the path of the body that `errors` reads; defaults to the result
 
 
-class FindByOrigin(Words, frozen=True):
+class FindByOrigin(FileSection, frozen=True):
     ask: Body
     method: Literal["GET", "POST"] = "GET"
     at: Address = "{records}"
-    items: Place | None = None  # defaults to `list.items`
+    items: FieldPath | None = None  # defaults to `list.items`
 
 
-class FindByKey(Words, frozen=True):
+class FindByKey(FileSection, frozen=True):
     """The key is sent as the system's records write it, or with the members that `fields` gives it.
 
     By GET they are parameters of an address: then they may tell nothing of a person (config.system_files).
@@ -250,9 +250,9 @@ class FindByKey(Words, frozen=True):
     at: Address = "{records}"
     method: Literal["GET", "POST"] = "POST"
     body: Literal["key"] | Body | None = None  # with {key}
-    fields: dict[str, dict[str, Word]] = {}  # kind -> members of {key}, with record paths in braces
-    form: dict[str, dict[str, Word]] = {}  # the same, sent as a form
-    items: Place | None = None
+    fields: dict[str, dict[str, NonEmptyString]] = {}  # kind -> members of {key}, with record paths in braces
+    form: dict[str, dict[str, NonEmptyString]] = {}  # the same, sent as a form
+    items: FieldPath | None = None
     personal_data_in_url: bool = False  # allows a GET search by policy number, which access logs may record
 
     def finds(self, kind: str) -> bool:
@@ -262,43 +262,43 @@ class FindByKey(Words, frozen=True):
         return self.body is not None or kind in self.fields or kind in self.form
 
 
-class Find(Words, frozen=True):
+class Find(FileSection, frozen=True):
     origin: FindByOrigin | None = None
     key: FindByKey | None = None
 
 
-class AnswerWords(Words, frozen=True):
+class AnswerWords(FileSection, frozen=True):
     """Where the record lies in an answer, and how a failure shows that has status 200."""
 
-    record: Place | None = None
+    record: FieldPath | None = None
     success: Sign | None = None
     failure: Sign | None = None
 
 
-class Errors(Words, frozen=True):
+class Errors(FileSection, frozen=True):
     """Where a refusal holds its code, its sentence and the field complained about, and what codes mean."""
 
-    code: tuple[Place, ...] = ()
-    reason: Place | tuple[Place, ...] = ()  # the messages at all of these paths are joined
+    code: tuple[FieldPath, ...] = ()
+    reason: FieldPath | tuple[FieldPath, ...] = ()  # the messages at all of these paths are joined
     means: dict[Meaning, tuple[Entry, ...]] = {}
-    field: Place | None = None
+    field: FieldPath | None = None
 
     def complaint(self, status: int, body: Any) -> RemoteError:
         """Return the code, reason and field of a rejection. `body` is None if it was not JSON.
 
         If no reason is found, the body is read as messages by field: `{"phone": ["Too long."]}`.
         """
-        codes = (place_reader(place)(body) for place in self.code)
+        codes = (path_reader(place)(body) for place in self.code)
         code = next((str(code)[:100] for code in codes if isinstance(code, str | int)), f"HTTP {status}")
         places = (self.reason,) if isinstance(self.reason, str) else self.reason
-        messages = [message for place in places for message in _messages(place_reader(place)(body))]
+        messages = [message for place in places for message in _messages(path_reader(place)(body))]
         if not messages and isinstance(body, dict):
             messages = [
                 *_messages({name: v for name, v in body.items() if isinstance(v, list | dict)}, lists=True)
             ]
         texts = dict.fromkeys(f"{name}: {text}" if name else text for name, text in messages)
         reason = "; ".join(texts)[:500]
-        field = place_reader(self.field)(body) if self.field is not None else None
+        field = path_reader(self.field)(body) if self.field is not None else None
         field = field if isinstance(field, str) and field else next((name for name, _ in messages), "")
         field = field[:100] or None
         return RemoteError(code, reason, field, self.meaning(status, code, reason))
@@ -315,44 +315,46 @@ class Errors(Words, frozen=True):
         return next((meaning for test in tests for meaning, entry in entries if test(entry)), None)
 
 
-class Reference(Words, frozen=True):
-    identifier: Word  # the identifier system that the mappings use for the resource
-    shows: tuple[Word, ...] = ()  # additional members of the resource that the mappings read
+class Reference(FileSection, frozen=True):
+    identifier: NonEmptyString  # the identifier system that the mappings use for the resource
+    shows: tuple[NonEmptyString, ...] = ()  # additional members of the resource that the mappings read
 
 
-class NamedRecord(Words, frozen=True):
+class NamedRecord(FileSection, frozen=True):
     """How records name another one by its id: a visit its patient, a doctor or a clinic."""
 
-    id: Place  # the path of the ID, or of a URL that ends with it
-    of: Word  # the collection of the referenced record
-    shows: Place  # the path of the referenced record's number, which the mappings use
-    writes: Place | None = None  # the path of the ID in a write, if it differs
+    id: FieldPath  # the path of the ID, or of a URL that ends with it
+    of: NonEmptyString  # the collection of the referenced record
+    shows: FieldPath  # the path of the referenced record's number, which the mappings use
+    writes: FieldPath | None = None  # the path of the ID in a write, if it differs
 
 
-class DividedTime(Words, frozen=True):
+class DividedTime(FileSection, frozen=True):
     """A moment whose day and hour stand in two members."""
 
-    date: Place
-    time: Place
+    date: FieldPath
+    time: FieldPath
 
 
-class Webhooks(Words, frozen=True):
+class Webhooks(FileSection, frozen=True):
     subscribe: Address
 
 
-class FhirOptions(Words, frozen=True):
+class FhirOptions(FileSection, frozen=True):
     """Options of the FHIR R4 connector, which resolves references and normalizes resources."""
 
     profile: Literal["r4", "rucore", "n3"] = "r4"  # how new patients are written; all three are always read
-    base_urls: tuple[Word, ...] = ()  # other URLs by which references and links name this server
+    base_urls: tuple[NonEmptyString, ...] = ()  # other URLs by which references and links name this server
     reserve_slots: bool = True  # False if the server itself reserves the Slot of a new Appointment
-    ignored_modifiers: tuple[Word, ...] = ()  # URLs of modifier extensions that do not hold a record
+    ignored_modifiers: tuple[
+        NonEmptyString, ...
+    ] = ()  # URLs of modifier extensions that do not hold a record
 
 
-class SystemFile(Words, frozen=True):
+class SystemFile(FileSection, frozen=True):
     """One file."""
 
-    system: Word
+    system: NonEmptyString
     title: Title
     login: Login
     records: Address
@@ -362,16 +364,18 @@ class SystemFile(Words, frozen=True):
     delete: Write
     create: Create = Create()
     errors: Errors = Errors()
-    extends: Word | None = None  # the shipped file that this one is merged into
+    extends: NonEmptyString | None = None  # the shipped file that this one is merged into
     read: Read = Read()
     document: SignedDocument | None = None
     find: Find = Find()
     bulk: Bulk | None = None
-    headers: dict[str, Word] = {}
-    accepts: Word = "application/json"
+    headers: dict[str, NonEmptyString] = {}
+    accepts: NonEmptyString = "application/json"
     answer: AnswerWords = AnswerWords()
-    collections: dict[str, Word] | None = None  # the supported kinds; defaults to all, with default names
-    references: dict[str, Word | Reference] = {}  # resource -> the identifier that the mappings use
+    collections: dict[str, NonEmptyString] | None = (
+        None  # the supported kinds; defaults to all, with default names
+    )
+    references: dict[str, NonEmptyString | Reference] = {}  # resource -> the identifier that the mappings use
     fhir: FhirOptions | None = None
     ids: dict[str, NamedRecord] = {}  # name under `medmost` -> a reference by ID
     times: dict[str, DividedTime] = {}  # name under `medmost` -> the paths of its date and time
@@ -386,14 +390,14 @@ class SystemFile(Words, frozen=True):
     python: str = ""  # `package.module:Class` of a custom connector (`ClassFile`)
 
 
-class ClassFile(Words, frozen=True):
+class ClassFile(FileSection, frozen=True):
     """A system that does not fit these words is spoken to by a class with `systems.contract.System`."""
 
-    system: Word
+    system: NonEmptyString
     title: Title
-    python: Word
+    python: NonEmptyString
     record: Record = Record(id="id", version=Version(at="version"), changed=Changed(at="changed"))
-    collections: dict[str, Word] | None = None
+    collections: dict[str, NonEmptyString] | None = None
     environment: Literal["shown", "not shown"] = "shown"
 
     def described(self) -> SystemFile:
@@ -408,7 +412,7 @@ class ClassFile(Words, frozen=True):
             environment=self.environment,
             login=Login(by="none"),
             records="/{collection}",
-            list=ListWords(ask={}, items=WHOLE, pages=Pages(by="border")),
+            list=ListWords(ask={}, items=ROOT_PATH, pages=Pages(by="border")),
             create=Create(),
             change=Change(),
             delete=Write(),

@@ -17,7 +17,7 @@ import msgspec
 from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import Observation
 from medmost.systems.adapter.paging.lists import ListPage, Lists, page_of
-from medmost.systems.adapter.paths import place_reader
+from medmost.systems.adapter.paths import path_reader
 from medmost.systems.contract import Cursor, Page
 from medmost.systems.error_mapping import invalid_response_error, is_rejection
 
@@ -44,7 +44,7 @@ class PagesByToken:
 
     def __init__(self, lists: Lists) -> None:
         self._lists = lists
-        self._token = place_reader(lists.words.pages.at or "")
+        self._token = path_reader(lists.words.pages.at or "")
         # Kind -> the last page token that failed, and its number of consecutive failures.
         self._failures: dict[str, tuple[str, int]] = {}
 

@@ -12,10 +12,10 @@ import msgspec
 
 from medmost.domain.record import Doc, ListedVersions, Observation, epoch_ms
 from medmost.systems.adapter.calls import Requests
-from medmost.systems.adapter.definition.language import WHOLE, Body, SystemFile
+from medmost.systems.adapter.definition.language import ROOT_PATH, Body, SystemFile
 from medmost.systems.adapter.id_lookups import NamedRecords
 from medmost.systems.adapter.paging.tombstones import Tombstones
-from medmost.systems.adapter.paths import place_reader, sign_reader
+from medmost.systems.adapter.paths import path_reader, sign_reader
 from medmost.systems.adapter.record import RecordForm, Row
 from medmost.systems.adapter.record_headers import KNOWN, HeadReader, decoded
 from medmost.systems.adapter.references import References
@@ -78,7 +78,7 @@ class Lists:
         self._head_form = RecordForm(self.side, system.record, self._heads.reader_at)
         self._seconds = settings.list_deadline
         self._read = read
-        self._time = place_reader(system.list.clock) if system.list.clock is not None else None
+        self._time = path_reader(system.list.clock) if system.list.clock is not None else None
         more = system.list.pages.more
         self.more = sign_reader(more) if more is not None else None
 
@@ -176,7 +176,7 @@ class Lists:
         """Return a pagination number from the response, or the constant that the definition specifies."""
         if not isinstance(place, str):
             return place
-        value = place_reader(place)(body)
+        value = path_reader(place)(body)
         return int(value) if isinstance(value, int) or (isinstance(value, str) and value.isdigit()) else None
 
     def timed(self, rows: Sequence[Row]) -> list[TimedRow]:
@@ -203,7 +203,7 @@ class Lists:
         """Return the server time. An empty response is allowed to omit it."""
         if self._time is not None and (value := self._time(body)) is not None:
             return self.form.read(value)
-        found_nothing = body.get(WHOLE) == []
+        found_nothing = body.get(ROOT_PATH) == []
         if self._time is not None and not found_nothing:
             raise ValueError("the page has no time")
         return self.their_time.now() if found_nothing and date is None else parsedate_to_datetime(date or "")

@@ -9,7 +9,7 @@ from typing import Any
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.calls import Requests
 from medmost.systems.adapter.definition import language
-from medmost.systems.adapter.paths import holds, place_reader
+from medmost.systems.adapter.paths import holds, path_reader
 from medmost.systems.adapter.record import LAST_VERSION, RecordForm
 from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.adapter.times import BEGINNING
@@ -86,14 +86,14 @@ class Tombstones:
             paths.add(path)
 
     def _next(self, body: Doc) -> str | None:
-        link = place_reader(self._config.next)(body) if self._config.next is not None else None
+        link = path_reader(self._config.next)(body) if self._config.next is not None else None
         return None if link is None else self._requests.within(link)
 
     def _tombstone(self, kind: str, row: Any) -> Observation:
-        ref = self._requests.ref_in(place_reader(self._config.id)(row))
+        ref = self._requests.ref_in(path_reader(self._config.id)(row))
         version: int | None = LAST_VERSION
         if self._config.version is not None:
-            value = place_reader(self._config.version)(row)
+            value = path_reader(self._config.version)(row)
             tag = _TAG.fullmatch(value) if isinstance(value, str) else None
             version = self._form.version(tag[1] if tag is not None else value)
         if version is None:

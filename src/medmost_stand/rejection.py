@@ -40,7 +40,7 @@ class Reason(Enum):
     API_KEY_FOREIGN = auto()
 
 
-class Refusal(Exception):
+class RequestRejected(Exception):
     """A rejected request, which has changed no data. `text` is a Russian message for the user."""
 
     def __init__(

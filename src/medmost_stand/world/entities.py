@@ -1,4 +1,4 @@
-"""Builders for twins that are in sync, exist in one system only, or need exactly one write to sync."""
+"""Builders for entities that are in sync, exist in one system only, or need exactly one write to sync."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from random import Random
 
-from medmost_stand.world.model import MOSCOW, Body, Mark, Record, System, Twin
+from medmost_stand.world.model import MOSCOW, Body, Entity, Mark, Record, System
 
 ONLY_EMIAS = 0.09
 """The fraction of a one-way collection that is new in EMIAS, not counting newcomers and new schedules."""
@@ -28,49 +28,49 @@ def handful(people: int, maximum: int) -> int:
 
 
 class Maker:
-    """A builder of twins with plausible modification times, all before the start of `today` in Moscow."""
+    """A builder of entities with plausible modification times, all before the start of `today` in Moscow."""
 
     def __init__(self, rng: Random, today: date) -> None:
         self.rng = rng
         self.midnight = datetime.combine(today, time(0), MOSCOW)
 
-    def level(self, record: Record, since: datetime | None = None) -> Twin:
-        """Build a twin that is in sync, modified on Gosuslugi a few minutes after EMIAS."""
+    def level(self, record: Record, since: datetime | None = None) -> Entity:
+        """Build an entity that is in sync, modified on Gosuslugi a few minutes after EMIAS."""
         emias_time = self._old_timestamp(since)
         gosuslugi_time = min(emias_time + timedelta(seconds=self.rng.randrange(20, 2000)), self.midnight)
-        return Twin(
+        return Entity(
             {"emias": record, "gosuslugi": record}, {"emias": emias_time, "gosuslugi": gosuslugi_time}
         )
 
-    def only(self, system: System, record: Record, mark: Mark, overlay: Body | None = None) -> Twin:
-        """Build a twin that exists in one system only and was modified recently."""
-        twin = Twin({system: record}, {system: self._recent_timestamp()}, mark)
+    def only(self, system: System, record: Record, mark: Mark, overlay: Body | None = None) -> Entity:
+        """Build an entity that exists in one system only and was modified recently."""
+        entity = Entity({system: record}, {system: self._recent_timestamp()}, mark)
         if overlay:
-            twin.overlay[system] = overlay
-        return twin
+            entity.overlay[system] = overlay
+        return entity
 
-    def differing(self, ahead: System, record: Record, behind: Record, mark: Mark = "differing") -> Twin:
-        """Build a twin with the recently modified `record` in system `ahead`, and `behind` in the other."""
+    def differing(self, ahead: System, record: Record, behind: Record, mark: Mark = "differing") -> Entity:
+        """Build an entity with a recent `record` in system `ahead`, and `behind` in the other."""
         other: System = "gosuslugi" if ahead == "emias" else "emias"
         timestamps = {ahead: self._recent_timestamp(), other: self._old_timestamp(None)}
-        return Twin({ahead: record, other: behind}, timestamps, mark, ahead)
+        return Entity({ahead: record, other: behind}, timestamps, mark, ahead)
 
-    def one_way(self, records: list[Record], stale: Stale) -> list[Twin]:
-        """Build the twins of a one-way collection: new in EMIAS, changed in EMIAS, or in sync."""
+    def one_way(self, records: list[Record], stale: Stale) -> list[Entity]:
+        """Build the entities of a one-way collection: new in EMIAS, changed in EMIAS, or in sync."""
         indexes = list(range(len(records)))
         self.rng.shuffle(indexes)
         new_count = share(len(indexes), ONLY_EMIAS)
         changed_count = share(len(indexes), DIFFERING)
         new, changed = set(indexes[:new_count]), set(indexes[new_count : new_count + changed_count])
-        twins = []
+        entities = []
         for index, record in enumerate(records):
             if index in new:
-                twins.append(self.only("emias", record, "one_sided"))
+                entities.append(self.only("emias", record, "one_sided"))
             elif index in changed:
-                twins.append(self.differing("emias", record, stale(self.rng, record)))
+                entities.append(self.differing("emias", record, stale(self.rng, record)))
             else:
-                twins.append(self.level(record))
-        return twins
+                entities.append(self.level(record))
+        return entities
 
     def _old_timestamp(self, since: datetime | None) -> datetime:
         """Return a time at least 80 hours ago, or `since` if that is later and not in the future."""

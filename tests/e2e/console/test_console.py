@@ -328,8 +328,8 @@ async def test_retries_and_maintenance_are_displayed(client: aiohttp.ClientSessi
     await fetch(client, "/?lang=en")  # the language choice persists
     html = await read_live_overview(client)
     assert "<dt>Planned work</dt><dd>under way, nothing is sent</dd>" in html
-    assert "<dt>Repeats a minute</dt><dd>7</dd>" in html
-    assert '<dt>Repeats held back</dt><dd class="bad">1,200</dd>' in html
+    assert "<dt>Retries per minute</dt><dd>7</dd>" in html
+    assert '<dt>Retries deferred</dt><dd class="bad">1,200</dd>' in html
     assert 'data-label="Read" class="num bad"' in html
 
 

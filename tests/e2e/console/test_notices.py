@@ -157,7 +157,7 @@ async def test_outages_are_tracked_per_system() -> None:
     await harness.emit("unreachable")
     await harness.emit("unreachable", "gosuslugi")
     await harness.advance(20)
-    assert sorted(harness.titles) == ["medmost: EMIAS is out of reach", "medmost: Gosuslugi is out of reach"]
+    assert sorted(harness.titles) == ["medmost: EMIAS is unreachable", "medmost: Gosuslugi is unreachable"]
 
 
 async def test_open_outage_survives_a_restart() -> None:

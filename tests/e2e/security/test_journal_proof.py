@@ -114,8 +114,8 @@ async def test_checkpoint_failure_and_digest_are_emailed(tmp_path: Path) -> None
                     return bodies if len(bodies) == 2 else {}
 
                 texts = await until(received_both, "letters about the checkpoint", 30)
-            assert "MM-JOURNAL-FILE" in texts["medmost: the journal has no proof outside"]
-            match = re.search(r"[0-9a-f:]{79}", texts["medmost: digest of the journal"])
+            assert "MM-JOURNAL-FILE" in texts["medmost: the journal checkpoint is not stored externally"]
+            match = re.search(r"[0-9a-f:]{79}", texts["medmost: journal digest"])
             assert match is not None
             assert len(inbox.taken) == 2  # digests are sent only to subscribers
             await command(systems, "journal", "export", "--to", str(file), **environ)

@@ -22,13 +22,13 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 from medmost.config.errors import ConfigErrors, Key, dotted
 from medmost.config.type_check import Locator
-from medmost.crypto.master_key import LocalKey, MasterKey, service_denied
 from medmost.crypto.signing_key import LocalSigningKey, SigningKey
 from medmost.domain.errors import Fatal
 from medmost.domain.values.contacts import CONTACT_METHODS
 from medmost.files.access import reason
 
 if TYPE_CHECKING:
+    from medmost.crypto.master_key import MasterKey
     from medmost.crypto.pkcs11 import TokenKey
     from medmost.crypto.vault import VaultKey
 
@@ -358,6 +358,8 @@ def resolve_master_key(folder: Path, environ: Mapping[str, str], reference: str)
     Raises:
         Fatal MM-CFG-SECRET: The reference is invalid.
     """
+    from medmost.crypto.master_key import LocalKey  # `status` must start without cryptography
+
     scheme, _, rest = reference.partition(":")
     if scheme not in KEY_SERVICE_SCHEMES:
         return LocalKey(read_key(folder, environ, reference))
@@ -440,6 +442,8 @@ def _secret_reader(folder: Path, environ: Mapping[str, str], reference: str) -> 
         try:
             return read_secret(folder, environ, reference)
         except Fatal as error:
+            from medmost.crypto.master_key import service_denied
+
             raise service_denied(error.ru, error.en) from error
 
     return read

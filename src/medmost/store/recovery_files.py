@@ -13,14 +13,12 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
-import structlog
 
 from medmost.files.access import inherit_owner
 from medmost.store import rollback, settings
 from medmost.store.rollback import Position
 from medmost.store.transaction import Transaction
 
-log = structlog.get_logger()
 POSITION_BYTES: Final = 160
 """Positions are padded to this length, so that one write replaces the whole file."""
 
@@ -103,7 +101,11 @@ class RecoveryFiles:
                 os.close(handle)
         except OSError as error:
             if durable or not self._warned:
-                log.warning("cannot write a recovery file", file=path.name, reason=error.strerror)
+                import structlog  # slow to import
+
+                structlog.get_logger().warning(
+                    "cannot write a recovery file", file=path.name, reason=error.strerror
+                )
             self._warned = True
 
 

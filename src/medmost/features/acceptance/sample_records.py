@@ -29,13 +29,16 @@ CHANGES: dict[str, Fields] = {
     "slot": {"status": "closed", "reception_type": "1864"},
     "policy": {
         "phone": "+79102206416", "email": None, "insurer_code": "77014", "insurer_name": "АО «Другая»",
-        "valid_to": "2041-12-31", "first_name": "Елена", "patronymic": None, "policy_type": "temporary",
+        "valid_to": "2041-12-31", "first_name": "Алина", "patronymic": None, "policy_type": "temporary",
     },
     "visit": {"room": "306", "comment": "Повторный приём", "doctor_name": "Испытатель А. Д."},
     "result": {"status": "final", "conclusion": "Без патологии", "title": "Анализ крови"},
     "vaccination": {"reaction": "Слабая реакция", "vaccine": "Совигрипп", "series": "A1"},
 }  # fmt: skip
-"""The field changes that the tests apply to a record of each kind."""
+"""The field changes that the tests apply to a record of each kind.
+
+The new first name is a respelling, because an unrelated name would suspend the test patient's link.
+"""
 
 
 class TestRecords:

@@ -14,6 +14,7 @@ import ca.uhn.fhir.jpa.search.DatabaseBackedPagingProvider;
 import ca.uhn.fhir.jpa.subscription.channel.config.SubscriptionChannelConfig;
 import ca.uhn.fhir.rest.server.RestfulServer;
 import ca.uhn.fhir.rest.server.provider.ResourceProviderFactory;
+import ca.uhn.fhir.rest.server.provider.ServerCapabilityStatementProvider;
 import jakarta.persistence.EntityManagerFactory;
 import java.net.InetSocketAddress;
 import java.util.Properties;
@@ -99,6 +100,10 @@ public class ServeHapi {
     RestfulServer fhir = new RestfulServer(beans.getBean(FhirContext.class));
     fhir.registerProviders(beans.getBean("myResourceProvidersR4", ResourceProviderFactory.class).createProviders());
     fhir.registerProvider(beans.getBean(JpaSystemProvider.class));
+    // Listing every reverse include in /metadata takes minutes of CPU time.
+    var capabilities = new ServerCapabilityStatementProvider(fhir);
+    capabilities.setRestResourceRevIncludesEnabled(false);
+    fhir.setServerConformanceProvider(capabilities);
     fhir.setPagingProvider(beans.getBean(DatabaseBackedPagingProvider.class));
     ServletContextHandler handler = new ServletContextHandler("/");
     handler.addServlet(new ServletHolder(fhir), "/fhir/*");

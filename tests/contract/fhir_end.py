@@ -43,7 +43,7 @@ class Wire(AiohttpTransport):
         self.loses = ""
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
-        self.calls += 1
+        self.calls += not request.url.endswith("/metadata")  # retried until a busy server responds
         response = await super().__call__(request)
         if request.method == self.loses and not request.url.endswith("/_search"):
             self.loses = ""
@@ -159,6 +159,14 @@ class FhirEnd:
         assert collection == "policies"
         self._acts += 1
         await self._call(method, f"Patient/{ref}".rstrip("/"), body)
+
+    async def spread_in_time(self) -> None:
+        """Modify the policies in groups of three, a second apart. A FHIR cursor is only a timestamp."""
+        for number, ref in enumerate(sorted(await self.present("policy"))[3:]):
+            if number % 3 == 0:
+                await asyncio.sleep(1.1)
+            policy = await self._call("GET", f"Patient/{ref}")
+            await self.person("PUT", "policies", ref, self.with_phone(policy, number))
 
     async def rests(self) -> None:
         """Wait until the existing records are outside a polling overlap of one second."""

@@ -62,13 +62,15 @@ async def test_pagination_during_inserts_misses_nothing(end: AnyEnd) -> None:
 
 
 async def test_poll_resumes_from_stored_cursor(end: AnyEnd) -> None:
+    if isinstance(end, FhirEnd):
+        await end.spread_in_time()
     await end.rests()  # changes in the second that a poll starts belong to the next poll
     received: set[str] = set()
     cursor = None
     async for page in end.adapter(page_size=4).changes("policy", None):
         received |= {observation.ref for observation in page.observations}
         cursor = orjson.loads(orjson.dumps(page.cursor))
-        if len(received) > 7:
+        if len(received) > 6:
             break
     rest, _ = await read_all(end.adapter(page_size=4).changes("policy", cursor))
     assert received | set(rest) >= set(await end.versions())

@@ -77,7 +77,7 @@ async def test_page_size_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPa
             )
         pages, _ = people_routes(here.console)
         remaining, oversized = dict(pages), {}
-        for role in (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.AUDITOR):
+        for role in (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.AUDITOR, Role.DOCTOR):
             async with here.browser(role.value) as client:
                 routes = [route for route, right in remaining.items() if right in RIGHTS[role]]
                 views = VIEWS if role is Role.SENIOR else ()

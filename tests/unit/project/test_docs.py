@@ -178,7 +178,7 @@ def error_codes() -> set[str]:
         for name in re.findall(r'^msgctxt "(\w+)_title"', notifications, re.MULTILINE)
     }
     check = text_of(ROOT / "src/medmost/features/checks/connectivity.py")
-    codes |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:say|met)\(\s*"([A-Z]+)"', check)}
+    codes |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:say|add_error)\(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'code = "([A-Z]+)" if .* else "[A-Z]+"', check)}
     return codes - CODE_PREFIXES

@@ -22,7 +22,6 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 from medmost.config.errors import ConfigErrors, Key, dotted
 from medmost.config.type_check import Locator
-from medmost.crypto.signing_key import LocalSigningKey, SigningKey
 from medmost.domain.errors import Fatal
 from medmost.domain.values.contacts import CONTACT_METHODS
 from medmost.files.access import reason
@@ -30,6 +29,7 @@ from medmost.files.access import reason
 if TYPE_CHECKING:
     from medmost.crypto.master_key import MasterKey
     from medmost.crypto.pkcs11 import TokenKey
+    from medmost.crypto.signing_key import SigningKey
     from medmost.crypto.vault import VaultKey
 
 
@@ -380,6 +380,8 @@ def signing_key(folder: Path, environ: Mapping[str, str], reference: str, pem: s
         from medmost.crypto.pkcs11 import TokenSigningKey
 
         return TokenSigningKey(_pkcs11_key(folder, environ, rest))
+    from medmost.crypto.signing_key import LocalSigningKey
+
     return LocalSigningKey(pem)
 
 

@@ -317,7 +317,7 @@ class Small(Kafka):
     """A Kafka queue whose topics have a size limit that no message can meet."""
 
     async def prepare(self) -> None:
-        admin = AIOKafkaAdminClient(bootstrap_servers=self._given["bootstrap_servers"])
+        admin = AIOKafkaAdminClient(bootstrap_servers=self._client_settings["bootstrap_servers"])
         await admin.start()
         try:
             names = [self._topic(topic) for topic in ("deliver.gosuslugi", "deliver.emias")]

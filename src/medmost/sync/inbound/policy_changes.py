@@ -290,10 +290,13 @@ def extend_confirmed_link(
 
 
 def _covering_link(tx: Transaction, context: Context, account: str, number: str) -> int | None:
-    """Return the ID of the account's link for another policy number of the same patient, if any."""
+    """Return the ID of the account's link if it was created for another number of the same patient."""
     group = patients.group(tx, links.patient_index(context.cipher, number))
     for link in links.of_accounts(tx, context.cipher, [account]):
-        if link.policy_number != number and links.patient_index(context.cipher, link.policy_number) in group:
+        has_moved = bool(link.previous_numbers) and link.suspension is None
+        if (has_moved or link.policy_number != number) and links.patient_index(
+            context.cipher, link.policy_number
+        ) in group:
             return link.id
     return None
 

@@ -28,7 +28,7 @@ ROLES = {"/links": "link-officer", "/links/erase": "link-officer", "/journal": "
 ALLOWED_LATIN_WORDS = frozenset(
     "medmost English CSV HTML XLSX JSON OID ECDSA Apprise Telegram HTTP FHIR Excel Enter Ctrl anna "
     "json viewer operator "
-    "clerk senior link-officer admin security auditor test PAUSED".split()
+    "clerk senior link-officer admin security auditor doctor test PAUSED".split()
 )
 """Terms that Russian also writes in Latin letters, and names and codes from the test data."""
 INTERNAL_NAME = re.compile(r"\b[a-z]+(?:_[a-z]+)+\b|\b[a-z]+\[\d+\]|\{'|\b[a-z]+\.[a-z]+\b|\bNone\b|\bTrue\b")

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from medmost.features.links import api as links_api
 from medmost.features.links.create import LinkRequest, open_link
-from medmost.features.users import api as people_api
 from support.console.server import Office, office, policy
 
 COUNT = 120
@@ -45,7 +45,7 @@ async def test_api_returns_all_links_or_one_page(tmp_path: Path, monkeypatch: py
         assert (await env.does("link.list"))[1] == rows
         # Read in one batch, in several batches, and in batches that divide the list exactly.
         for part in (500, 50, COUNT, COUNT // 2):
-            monkeypatch.setattr(people_api, "_PART", part)
+            monkeypatch.setattr(links_api, "_PART", part)
             assert await client.ask("GET", "/api/v1/links") == (200, rows)
 
 

@@ -107,7 +107,7 @@ async def test_simulator_responses_match_official_schema(tmp_path: Path) -> None
         response = await call(
             "getPersonDataPollRequest", f"<c:opToken>{accepted.findtext('{*}opToken')}</c:opToken>"
         )
-        assert [element.text for element in response.iter("{*}pcyStatus")] == ["Временный", "Действующий"]
+        assert [element.text for element in response.iter("{*}pcyStatus")] == ["Временный", "ДПП"]
         assert misfits(await call("getPersonDataRequest", "")) == []
 
 

@@ -215,6 +215,11 @@ class Bridge:
             if one.policy_number == policy and one.state == "active":
                 self.do(lambda tx, one=one: close_link(tx, self.context, one.id, "operator"))  # type: ignore[misc]  # lambda defaults are untyped
 
+    def suspended(self) -> set[str]:
+        """Return the policy numbers of the links that wait for an operator's confirmation."""
+        stored = self.look(lambda tx: links.list_all(tx, CIPHER))
+        return {link.policy_number for link in stored if link.suspension and link.revoked_at is None}
+
     # Invariants.
     def troubles(self) -> list[str]:
         """Return a description of each violated invariant."""

@@ -392,15 +392,16 @@ class AnythingHappens(RuleBasedStateMachine):
         assert self.differences() == []
 
     def differences(self) -> list[str]:
-        """Return the differences between the systems, ignoring held records and unlinked patients."""
+        """Return the differences between the systems, ignoring held records and inactive links."""
         found = []
+        active = self.linked - self.bridge.suspended()  # for example, after the policy is deleted
         for kind in KINDS:
             mapping = MAPPINGS[kind].kind
             by_side: dict[Side, dict[str, list[dict[str, Any]]]] = {side: defaultdict(list) for side in BOTH}
             for side, system in self.bridge.systems.items():
                 for ref in system.refs(kind):
                     fields = read(side, kind, system.doc(kind, ref))
-                    if mapping.personal and fields.get("policy_number") not in self.linked:
+                    if mapping.personal and fields.get("policy_number") not in active:
                         continue
                     key = mapping.key_of(fields)
                     if (

@@ -17,12 +17,14 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Doc
 from medmost.domain.states import PairState
 from medmost.features.links.schemas import ImportLinks
+from medmost.features.pairs import suspended
 from medmost.features.runs.schemas import Migrate, Migrated
 from medmost.i18n.field_errors import unfit_reason
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.load import shipped
+from medmost.terminal.formatting import translations
 from medmost.terminal.output import lang, localized, out, print_localized, progress_bars
 from medmost_demo.fhir_clinic import put_all
 from medmost_demo.fhir_files import Dataset, add_fictional_identifiers, batches, read_directory
@@ -114,7 +116,8 @@ class FhirData:
                     tx, app.context.cipher, ids[start : start + pairs.READ_BATCH_SIZE]
                 ).values()
             }
-            tally = tallies[kind] = Tally()
+            tally, withheld = Tally(), suspended.withheld_ids(tx, app, [kind])
+            tallies[kind] = tally
             for key in (key for key in self._resources if key.startswith(f"{type_}/")):
                 if key in self._not_loaded:
                     tally.held[localized("не принят сервером FHIR", "rejected by the FHIR server")] += 1
@@ -122,6 +125,8 @@ class FhirData:
                     tally.not_applicable += 1
                 elif rows[key].state == PairState.LEVEL:
                     tally.synchronized += 1
+                elif rows[key].pair.id in withheld:
+                    tally.held[translations()[f"hold_{suspended.REASON}"]] += 1
                 else:
                     tally.held[_reason(rows[key])] += 1
         return tallies

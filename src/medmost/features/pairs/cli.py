@@ -38,6 +38,7 @@ def pairs_table(rows: list[dict[str, Any]]) -> Table:
     for row in rows:
         fields = ", ".join(problem["title"][lang()] for problem in row["problems"])
         state = labels.get(f"state_{row['state']}", row["state"])
+        fields = fields or labels.get(f"hold_{row['hold']}", "")
         pair_table.add_row(
             str(row["pair"]),
             kind_label(row),

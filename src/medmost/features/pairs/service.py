@@ -33,6 +33,7 @@ from medmost.features.common.service import (
     parse_record_key,
     resolve_kinds,
 )
+from medmost.features.pairs import suspended
 from medmost.features.pairs.invalid_records import wire_value
 from medmost.features.pairs.schemas import (
     INSURANCE,
@@ -89,6 +90,12 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
         work.load(ids)
         rows = [work.rows[id_] for id_ in sorted(work.rows)]
         held = [row for row in rows if _needs_review(row)]
+        if not held and suspended.withheld_ids(tx, app, [kind.name]).intersection(ids):
+            raise Fatal(
+                "MM-CLI-NOTHELD",
+                "Запись ждёт проверки подключения полиса: подтвердите или отзовите подключение",
+                "the record waits for a review of the patient's link: confirm or revoke the link",
+            )
         if not held:
             raise Fatal(
                 "MM-CLI-NOTHELD", "Среди пар с этим ключом нет задержанных", "no pair with this key is held"
@@ -126,8 +133,11 @@ async def list_pairs(app: App, request: ListPairs) -> list[Line]:
             ids = policy_checks.differing(tx, after, limit) if POLICY in kinds else []
         else:
             ids = pairs.ids_in_states(tx, kinds, states, limit, after, record_filter)
+        withheld = set() if request.state else suspended.withheld_ids(tx, app, kinds, after, record_filter)
+        rows = pairs.by_ids(tx, app.context.cipher, sorted({*ids, *withheld})[:limit]).values()
+        lines = [pair_line(app, row, request.values) for row in rows]
         return [
-            pair_line(app, row, request.values) for row in pairs.by_ids(tx, app.context.cipher, ids).values()
+            structs.replace(line, hold=suspended.REASON) if line.pair in withheld else line for line in lines
         ]
 
     return await app.database.read(read)

@@ -22,8 +22,8 @@ from medmost.features.citizen.policies import Choice, choices_of
 from medmost.features.links.create import LinkRequest, open_link
 from medmost.features.links.schemas import ConfirmLink
 from medmost.features.links.service import confirm_link
-from medmost.features.pairs.schemas import ReleasePair
-from medmost.features.pairs.service import release_pair
+from medmost.features.pairs.schemas import ListPairs, ReleasePair
+from medmost.features.pairs.service import list_pairs, release_pair
 from medmost.store.records import links, pairs
 from medmost.sync.pairs.link_review import report_death
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
@@ -342,6 +342,27 @@ async def test_a_reported_death_suspends_the_link_for_review(clinic: Clinic, car
     assert (await clinic.stored()).suspension == Suspension.DECEASED
     await clinic.confirm()
     assert clinic.has_sent("new")
+
+
+async def test_the_review_list_includes_the_records_of_a_suspended_link(clinic: Clinic, card: str) -> None:
+    await clinic.register(SECOND, ZOYA)
+    assert not await clinic.sends(SECOND, "never linked")
+    clinic.here.emias.edit("policy", card, deceasedDateTime="2026-11-01")
+    await clinic.sync()
+    assert not await clinic.sends(FIRST, "new")
+
+    lines = await list_pairs(clinic.app, ListPairs())
+    emias = clinic.here.emias
+    listed = {str(await emias.read("result", line.emias.ref)) for line in lines}
+    assert any("new" in record for record in listed)
+    assert not any("never linked" in record for record in listed)
+    assert {(line.kind, line.hold) for line in lines} == {("result", "link_suspended")}
+    assert await list_pairs(clinic.app, ListPairs(after=lines[-1].pair)) == []
+    with pytest.raises(Fatal, match="confirm or revoke the link"):
+        await release_pair(clinic.app, ReleasePair(pair=lines[0].pair))
+
+    await clinic.confirm()
+    assert await list_pairs(clinic.app, ListPairs()) == []
 
 
 # ---------------------------------------------------------------- links of the previous release

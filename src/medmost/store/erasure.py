@@ -28,6 +28,7 @@ PATIENT_KEYS_SETTING = "people"
 """The setting that identifies the patient key file of this database."""
 log = structlog.get_logger()
 _PAIR_STATEMENTS = (
+    "DELETE FROM citizen_report WHERE pair = ?",
     "DELETE FROM conflict WHERE pair = ?",
     "DELETE FROM document WHERE pair = ?",
     "DELETE FROM former_key WHERE pair = ?",
@@ -36,6 +37,8 @@ _PAIR_STATEMENTS = (
     "UPDATE comparison SET body = NULL, patient_index = NULL WHERE pair = ?",
 )
 _PATIENT_STATEMENTS = (
+    "DELETE FROM citizen_report WHERE patient_index = ?",
+    "DELETE FROM citizen_report WHERE link IN (SELECT id FROM link WHERE policy_index = ?)",
     "DELETE FROM policy_check WHERE link IN (SELECT id FROM link WHERE policy_index = ?)",
     "DELETE FROM link WHERE policy_index = ?",
     "DELETE FROM former_patient WHERE patient_index = ?",

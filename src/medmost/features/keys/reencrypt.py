@@ -47,6 +47,7 @@ TABLES: Final = (
         patient="patient_index",
     ),
     EncryptedTable("document", "id", {"body": "document"}, ("id",), patient="patient_index"),
+    EncryptedTable("citizen_report", "id", {"body": "citizen_report"}, ("id",), patient="patient_index"),
     EncryptedTable("comparison", "id", {"body": "comparison"}, ("id",), patient="patient_index"),
     EncryptedTable(
         "link",

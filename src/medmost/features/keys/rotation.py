@@ -111,6 +111,7 @@ def _write_journal_entry(tx: Transaction, act: str, by: RotationAuthor) -> None:
 PAGE: Final = 2000
 BY_ID: Final = (
     ("pair", ("key_index", "patient_index")),
+    ("citizen_report", ("patient_index", "account_index")),
     ("comparison", ("patient_index",)),
     ("conflict", ("patient_index",)),
     ("document", ("patient_index", "doctor_index")),

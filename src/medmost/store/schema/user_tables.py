@@ -22,12 +22,36 @@ link = Table(
     Column("policy_pair", INT64),
     Column("suspension", String, nullable=False, server_default=""),  # domain.consent.Suspension
     Column("age_limited", INT64, nullable=False, server_default="0"),  # 1: the consent is for a minor
+    # The services that an online consent names, separated by spaces. NULL for a consent on paper.
+    Column("recipients", String),
+    Column("receipt", String),  # hash of the terms that applied when the consent was withdrawn
+    Index("link_recipients", "recipients", **where("state = 'active'")),
     Index("link_policy_pair", "policy_pair"),
     Index("link_suspension", "suspension", **where("suspension != ''")),
     Index("link_policy", "policy_index", unique=True, **where("state = 'active'")),
     Index("link_account", "account_index", unique=True, **where("state = 'active'")),
     Index("link_any_policy", "policy_index"),
     Index("link_any_account", "account_index"),
+)
+
+citizen_report = Table(
+    "citizen_report",
+    metadata,
+    Column("id", INT64, primary_key=True, autoincrement=True),
+    Column("pair", INT64, nullable=False),
+    Column("link", INT64, nullable=False),  # the link under which the record was shown
+    Column("kind", String, nullable=False),
+    Column("topic", String, nullable=False),  # store.channels.citizen_reports.Topic
+    Column("state", String, nullable=False),  # store.channels.citizen_reports.ReportState
+    Column("created_at", Float, nullable=False),
+    Column("decided_at", Float),
+    Column("decided_by", String),
+    Column("patient_index", LargeBinary, nullable=False),
+    Column("account_index", LargeBinary, nullable=False),  # the author, who may be a representative
+    Column("body", LargeBinary, nullable=False),  # encrypted: the citizen's text and the operator's reply
+    Index("citizen_report_pair", "pair"),
+    Index("citizen_report_state", "state", "id"),
+    Index("citizen_report_account", "account_index"),
 )
 
 account = Table(

@@ -1,0 +1,142 @@
+"""Storage for citizens' reports about their records. The texts are encrypted with the patient's key."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Any, Final
+
+import msgspec
+
+from medmost.crypto.cipher import Cipher
+from medmost.store.rows import insert_returning_id
+from medmost.store.transaction import Transaction
+
+TABLE: Final = "citizen_report"
+
+
+class Topic(StrEnum):
+    NOT_MINE = "not_mine"
+    ERROR = "error"
+
+
+class ReportState(StrEnum):
+    OPEN = "open"
+    CONFIRMED = "confirmed"
+    REJECTED = "rejected"
+
+
+class Contents(msgspec.Struct, frozen=True):
+    """The encrypted part of a report. `holder` is the ЕСИА account of the patient, who may be a child."""
+
+    holder: str
+    text: str
+    reply: str = ""
+
+
+class Report(msgspec.Struct, frozen=True):
+    id: int
+    pair: int
+    kind: str
+    topic: Topic
+    state: ReportState
+    created_at: float
+    decided_at: float | None
+    decided_by: str | None
+    patient: bytes
+    contents: Contents
+
+    @property
+    def blocks_record(self) -> bool:
+        """Whether the record must be neither sent nor shown because of this report."""
+        return self.topic is Topic.NOT_MINE and self.state is not ReportState.REJECTED
+
+
+def add(
+    tx: Transaction,
+    cipher: Cipher,
+    contents: Contents,
+    *,
+    pair: int,
+    link: int,
+    kind: str,
+    topic: Topic,
+    patient: bytes,
+    author: str,
+    at: float,
+) -> int:
+    """Store a new report from the ЕСИА account `author`, and return its ID."""
+    id_ = insert_returning_id(
+        tx,
+        TABLE,
+        pair=pair,
+        link=link,
+        kind=kind,
+        topic=topic.value,
+        state=ReportState.OPEN.value,
+        created_at=at,
+        patient_index=patient,
+        account_index=cipher.blind("account", author),
+        body=b"",
+    )
+    body = cipher.seal(TABLE, id_, patient, msgspec.json.encode(contents))
+    tx.execute("UPDATE citizen_report SET body = ? WHERE id = ?", (body, id_))
+    return id_
+
+
+def decide(
+    tx: Transaction, cipher: Cipher, report: Report, state: ReportState, reply: str, by: str, at: float
+) -> None:
+    contents = msgspec.structs.replace(report.contents, reply=reply)
+    body = cipher.seal(TABLE, report.id, report.patient, msgspec.json.encode(contents))
+    tx.execute(
+        "UPDATE citizen_report SET state = ?, decided_at = ?, decided_by = ?, body = ? WHERE id = ?",
+        (state.value, at, by, body, report.id),
+    )
+
+
+def by_id(tx: Transaction, cipher: Cipher, id_: int) -> Report | None:
+    return next(iter(_read(tx, cipher, "WHERE id = ?", id_)), None)
+
+
+def of_pair(tx: Transaction, cipher: Cipher, pair: int) -> list[Report]:
+    return _read(tx, cipher, "WHERE pair = ? ORDER BY id", pair)
+
+
+def of_author(tx: Transaction, cipher: Cipher, account: str) -> list[Report]:
+    """Return the reports that an account has sent, newest first."""
+    return _read(tx, cipher, "WHERE account_index = ? ORDER BY id DESC", cipher.blind("account", account))
+
+
+def page(tx: Transaction, cipher: Cipher, state: str, after: int, limit: int) -> list[Report]:
+    """Return up to `limit` reports in a state with IDs above `after`, oldest first."""
+    return _read(tx, cipher, "WHERE state = ? AND id > ? ORDER BY id LIMIT ?", state, after, limit)
+
+
+def count_open(tx: Transaction) -> tuple[int, float | None]:
+    """Return the number of open reports and the creation time of the oldest."""
+    query = "SELECT COUNT(*), MIN(created_at) FROM citizen_report WHERE state = 'open'"
+    count, oldest = tx.execute(query).fetchone()
+    return int(count), oldest
+
+
+def _read(tx: Transaction, cipher: Cipher, clause: str, *values: object) -> list[Report]:
+    columns = "id, pair, kind, topic, state, created_at, decided_at, decided_by, patient_index, body"
+    rows = tx.execute(f"SELECT {columns} FROM citizen_report {clause}", values)  # noqa: S608  # interpolates only constants
+    return [_decrypt_row(row, cipher) for row in rows.fetchall()]
+
+
+def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Report:
+    id_, pair, kind, topic, state, created_at, decided_at, decided_by, patient, body = row
+    contents = msgspec.json.decode(cipher.open(TABLE, id_, patient, body), type=Contents)
+    return Report(
+        id_,
+        pair,
+        kind,
+        Topic(topic),
+        ReportState(state),
+        created_at,
+        decided_at,
+        decided_by,
+        patient,
+        contents,
+    )

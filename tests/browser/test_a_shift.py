@@ -57,7 +57,7 @@ async def test_operator_completes_a_shift_with_few_actions(here: Office, watched
     await expect(page.locator(".me")).to_contain_text("operator")
     await finish_task(counter, "sign in")
 
-    await page.locator("#menu").get_by_role("link", name="С прошлой смены").click()
+    await page.locator("#menu").get_by_role("link", name="Отчёт за смену").click()
     incident = page.locator("[data-trouble=unreachable]")
     await expect(incident).to_contain_text("ЕМИАС")
     await expect(incident).to_contain_text("2 ч 30 мин")
@@ -74,8 +74,8 @@ async def test_operator_completes_a_shift_with_few_actions(here: Office, watched
 
     await here.town.settles()
     undone = page.locator("tr.done").first
-    await undone.get_by_role("button", name="Вернуть прежнее значение").click()
-    await expect(undone.get_by_role("status")).to_have_text("взято значение Госуслуг")
+    await undone.get_by_role("button", name="Восстановить прежнее значение").click()
+    await expect(undone.get_by_role("status")).to_have_text("выбрано значение Госуслуг")
     assert await finish_task(counter, "undo one") == 1
     await here.town.settles()
     emias = here.town.emias
@@ -91,20 +91,20 @@ async def test_operator_completes_a_shift_with_few_actions(here: Office, watched
     dialog = page.get_by_role("dialog")
     await dialog.get_by_label("Пароль").fill(PASSWORD)
     await page.keyboard.press("Enter")
-    await expect(page.get_by_role("status")).to_have_text("Противоречие решено.")
+    await expect(page.get_by_role("status")).to_have_text("Конфликт разрешён.")
     await finish_task(counter, "an answer over the end of a session")
     _, resolved = await here.does("conflicts.page", state="resolved", limit=20)
     assert sorted(row["how"] for row in resolved["rows"]) == ["emias"] * 9 + ["gosuslugi", "value"]
 
-    await page.locator("#menu").get_by_role("link", name="С прошлой смены").click()
+    await page.locator("#menu").get_by_role("link", name="Отчёт за смену").click()
     await page.evaluate("window.print = () => { document.body.dataset.printed = 'yes' }")
     await page.get_by_role("button", name="Напечатать").click()
     await expect(page.locator("body[data-printed=yes]")).to_be_visible()
     await picture(page, "console-shift")
     await page.emulate_media(media="print")
     await expect(page.locator("#menu")).to_be_hidden()
-    await expect(page.locator("main")).to_contain_text("Противоречие решено")
-    await expect(page.locator("main")).to_contain_text("Возвращено прежнее значение")
+    await expect(page.locator("main")).to_contain_text("Конфликт разрешён")
+    await expect(page.locator("main")).to_contain_text("Восстановлено прежнее значение")
     assert await finish_task(counter, "hand over on paper") == 2
     await page.set_viewport_size({"width": 680, "height": 960})  # the printable area of an A4 page
     for path in ("/", "/mappings", "/conflicts"):

@@ -29,7 +29,7 @@ async def test_operator_decision_reaches_both_systems(desk: Desk) -> None:
     number = str(citizen["policy_number"])
     id_ = await desk.dispute(citizen, "Сорокина", "Сорокин")
     page = await desk.sits("anna")
-    await desk.opens(page, "Противоречия")
+    await desk.opens(page, "Конфликты")
     await picture(page, "console-conflicts")
     await page.locator(f"[data-conflict='{id_}'] a").first.click()
     displayed = [
@@ -43,8 +43,8 @@ async def test_operator_decision_reaches_both_systems(desk: Desk) -> None:
     await page.get_by_label("Оставить значение Госуслуг").check()
     await page.get_by_label("Основание").fill("по паспорту")
     started = time.monotonic()
-    await page.get_by_role("button", name="Решить", exact=True).click()
-    await expect(page.get_by_role("status")).to_have_text("Противоречие решено.")
+    await page.get_by_role("button", name="Применить", exact=True).click()
+    await expect(page.get_by_role("status")).to_have_text("Конфликт разрешён.")
 
     async def in_sync() -> bool:
         return await desk.names(number) == ("Сорокина", "Сорокина")
@@ -54,9 +54,9 @@ async def test_operator_decision_reaches_both_systems(desk: Desk) -> None:
 
     assert desk.complaints() == []
     await second_page.get_by_label("Оставить значение ЕМИАС").check()
-    await second_page.get_by_role("button", name="Решить", exact=True).click()
+    await second_page.get_by_role("button", name="Применить", exact=True).click()
     await expect(second_page.get_by_role("alert")).to_contain_text("anna")
-    await expect(second_page.get_by_role("alert")).to_contain_text("взято значение Госуслуг")
+    await expect(second_page.get_by_role("alert")).to_contain_text("выбрано значение Госуслуг")
     assert await in_sync()
     assert [error for error in desk.complaints() if "409" not in error] == []
     journal = await ask(desk.systems, "journal.page", act="conflict.resolve")
@@ -72,14 +72,14 @@ async def test_conflict_is_resolved_from_the_list_with_one_key(desk: Desk) -> No
     for window in (page, second_page):
         await window.goto(f"{desk.running.url}/conflicts")
     row = f"[data-conflict='{id_}']"
-    await page.locator(row).get_by_role("button", name="Верно это: ЕМИАС").press("Enter")
-    await expect(page.locator(row).get_by_role("status")).to_have_text("взято значение ЕМИАС")
+    await page.locator(row).get_by_role("button", name="Выбрать: ЕМИАС").press("Enter")
+    await expect(page.locator(row).get_by_role("status")).to_have_text("выбрано значение ЕМИАС")
 
     async def in_sync() -> bool:
         return await desk.names(number) == ("Лёвина", "Лёвина")
 
     await until(in_sync, "one name in both systems", WITHIN)
-    await second_page.locator(row).get_by_role("button", name="Верно это: Госуслуги").click()
+    await second_page.locator(row).get_by_role("button", name="Выбрать: Госуслуги").click()
     await expect(second_page.locator(row).get_by_role("alert")).to_contain_text("anna")
     assert await in_sync()
     assert [error for error in desk.complaints() if "409" not in error] == []
@@ -93,7 +93,7 @@ async def test_conflict_can_be_resolved_by_keeping_both_values(desk: Desk) -> No
     assert await fits(page)
     await page.keyboard.press("4")
     await page.keyboard.press("Control+Enter")
-    await expect(page.get_by_role("status")).to_have_text("Противоречие решено.")
+    await expect(page.get_by_role("status")).to_have_text("Конфликт разрешён.")
     await desk.running.quiet()
     assert await desk.names(str(citizen["policy_number"])) == ("Левая", "Правая")
     assert id_ not in {row["id"] for row in await desk.open_ones()}
@@ -106,8 +106,8 @@ async def test_retried_dead_letter_reaches_only_its_target(desk: Desk) -> None:
     page = await desk.sits("anna")
     await desk.opens(page, "Не доставлено")
     await page.locator(f"[data-dead='{first}'] [name=id]").check()
-    await page.get_by_role("button", name="Повторить отмеченные").click()
-    await expect(page.get_by_role("status")).to_have_text("Отправляется снова.")
+    await page.get_by_role("button", name="Повторить выбранные").click()
+    await expect(page.get_by_role("status")).to_have_text("Повторная отправка запущена.")
     pair, _, target = first.partition(".")
     card = await ask(desk.systems, "pairs.card", pair=int(pair))
 
@@ -142,7 +142,7 @@ async def test_clerk_reviews_a_double_entry_difference(desk: Desk) -> None:
     await picture(page, "console-entries")
     await entry.get_by_role("button", name="неверно введено на Госуслугах").click()
     await expect(entry.get_by_role("status")).to_have_text("неверно введено на Госуслугах")
-    await page.get_by_role("link", name="Исправить").click()
+    await page.get_by_role("link", name="К исправлению").click()
     await expect(page.locator(f"[data-correction='{id_}']")).to_contain_text("Госуслуги")
     csrf_token = await page.locator("[name=_csrf]").first.get_attribute("value")
     form = {"_csrf": str(csrf_token), "format": "csv"}
@@ -163,7 +163,7 @@ async def test_policy_number_never_appears_in_urls(desk: Desk) -> None:
     await page.get_by_label("Номер полиса").fill(number)
     await page.get_by_role("button", name="Найти").click()
     await page.locator("[data-pair] a").first.click()
-    await expect(page.get_by_role("heading", name="История по журналу")).to_be_visible()
+    await expect(page.get_by_role("heading", name="История изменений")).to_be_visible()
     assert not [url for url in urls if number in url]
     assert number not in desk.running.logged()
     await page.locator(".story").evaluate("story => story.scrollIntoView({block: 'end'})")

@@ -156,7 +156,7 @@ async def screen(watched: Watched, tmp_path: Path) -> AsyncIterator[Screen]:
 
 async def test_page_updates_automatically(screen: Screen) -> None:
     page = await screen.open(viewport={"width": 1280, "height": 900})
-    await expect(page.locator(".overall .pill")).to_have_text("Обмен работает, есть что решить")
+    await expect(page.locator(".overall .pill")).to_have_text("Синхронизация работает, есть задачи")
     await picture(page, "console")
     screen.backend.systems["emias"] = {
         **screen.backend.systems["emias"],
@@ -170,7 +170,7 @@ async def test_page_updates_automatically(screen: Screen) -> None:
     await expect(page.locator("[data-kind=policy] .percent")).to_contain_text("100")
     await expect(page.locator("[data-system=gosuslugi] .warning")).to_contain_text("ECDSA")
     await page.reload()
-    await expect(page).to_have_title(re.compile("^Требует решения · "))
+    await expect(page).to_have_title(re.compile("^Сбой синхронизации · "))
     await expect(page.locator("link[rel=icon]")).to_have_attribute("href", "/static/icon-bad.svg")
     assert screen.watched.complaints == []
 

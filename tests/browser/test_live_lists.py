@@ -56,15 +56,15 @@ async def test_list_shows_decisions_of_other_users(room: Console) -> None:
     page = await room.open("/conflicts")
     await page.locator(f"#conflict-{second} [name=id]").check()
     await room.here.does("conflicts.resolve", id=first, take="emias", actor="boris")
-    await expect(page.locator(f"#conflict-{first}")).to_contain_text("взято значение ЕМИАС")
+    await expect(page.locator(f"#conflict-{first}")).to_contain_text("выбрано значение ЕМИАС")
     await expect(page.locator("h1")).to_contain_text("2")
     await expect(page.locator(f"#conflict-{second} [name=id]")).to_be_checked()
     await room.here.disagree(4)  # adds one conflict
     new_id = next(id_ for id_ in await room.conflict_ids() if id_ not in (first, second, third))
     await expect(page.locator("tbody tr").last).to_have_id(f"conflict-{new_id}")
-    await page.locator(f"#conflict-{new_id}").get_by_role("button", name="Верно это: ЕМИАС").click()
+    await page.locator(f"#conflict-{new_id}").get_by_role("button", name="Выбрать: ЕМИАС").click()
     await expect(page.locator(f"#conflict-{new_id}").get_by_role("status")).to_have_text(
-        "взято значение ЕМИАС"
+        "выбрано значение ЕМИАС"
     )
     assert room.watched.complaints == []
     await page.close()
@@ -74,7 +74,7 @@ async def test_open_record_updates_live(room: Console) -> None:
     (id_, *_) = await room.conflict_ids()
     _, conflict = await room.here.does("conflicts.show", id=id_)
     page = await room.open(f"/pairs/{conflict['pair']}")
-    await expect(page.locator("h1 .pill")).to_have_text("противоречие")
+    await expect(page.locator("h1 .pill")).to_have_text("конфликт")
     await room.here.does("conflicts.resolve", id=id_, take="emias", actor="boris")
     await room.here.town.settles()
     await expect(page.locator("h1 .pill")).to_have_text("совпадает")

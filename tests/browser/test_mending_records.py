@@ -42,10 +42,10 @@ async def test_unknown_code_is_proposed_and_approved_by_two_users(tmp_path: Path
         await page.set_viewport_size({"width": 390, "height": 800})
         assert await fits(page)
         await code.get_by_role("button", name="Предложить").click()
-        await expect(page.get_by_role("alert")).to_contain_text("Выберите, что значит код")
-        await code.get_by_label("или другое, его там пишут так").fill("Приостановлен")
+        await expect(page.get_by_role("alert")).to_contain_text("Выберите соответствующий код")
+        await code.get_by_label("или новое значение в этой системе").fill("Приостановлен")
         await code.get_by_role("button", name="Предложить").click()
-        await expect(page.get_by_role("status")).to_contain_text("утвердить должен другой")
+        await expect(page.get_by_role("status")).to_contain_text("должен утвердить другой")
         await expect(code).to_contain_text("«PAUSED» = Госуслуги: «Приостановлен»")
 
         admin_page = await open_as(server, watched, "admin")
@@ -53,7 +53,7 @@ async def test_unknown_code_is_proposed_and_approved_by_two_users(tmp_path: Path
         await expect(admin_page.locator("[data-waiting=policy]")).to_contain_text(
             "Статус: новый код: Госуслуги «Приостановлен» = ЕМИАС «PAUSED»"
         )
-        await admin_page.get_by_role("button", name="Согласиться").click()
+        await admin_page.get_by_role("button", name="Утвердить").click()
         await expect(admin_page.get_by_role("status")).to_be_visible()
         await server.town.settles()
         await page.reload()
@@ -78,11 +78,11 @@ async def test_field_rename_is_accepted_and_approved_by_two_users(tmp_path: Path
         await server.town.settles()
         page, admin_page = await open_as(server, watched, "senior"), await open_as(server, watched, "admin")
         await page.goto(f"{server.url}/drift")
-        await page.get_by_role("button", name="Принять правку: Телефон").click()
-        await expect(page.get_by_role("status")).to_contain_text("утвердить должен другой")
+        await page.get_by_role("button", name="Принять исправление: Телефон").click()
+        await expect(page.get_by_role("status")).to_contain_text("должен утвердить другой")
         assert await shuts_out(page) == []
         await admin_page.goto(f"{server.url}/mappings")
-        await admin_page.get_by_role("button", name="Согласиться").click()
+        await admin_page.get_by_role("button", name="Утвердить").click()
         await expect(admin_page.get_by_role("status")).to_be_visible()
         emias.edit("policy", refs[0], phoneNumber="+79161112233")
         await server.town.settles()

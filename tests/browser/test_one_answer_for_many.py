@@ -33,8 +33,8 @@ async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(tmp_p
         await first.get_by_role("button", name="Отменить").click()
         await expect(counts).to_have_text(["4"] * 8)
 
-        await first.get_by_role("button", name="Во всех таких").last.click()
-        await expect(page.get_by_role("status")).to_have_text("Решено во всех таких записях.")
+        await first.get_by_role("button", name="Во всех похожих").last.click()
+        await expect(page.get_by_role("status")).to_have_text("Решение применено ко всем похожим конфликтам.")
         await expect(page.locator("h1")).to_contain_text("0")
         await server.town.settles()
         emias, gosuslugi = server.town.emias, server.town.gosuslugi

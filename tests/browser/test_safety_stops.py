@@ -38,7 +38,7 @@ async def test_safety_stop_is_reviewed_and_released(tmp_path: Path) -> None:
 
         page = await open_as(server, watched, "operator")
         await page.goto(f"{server.url}/brakes")
-        await page.get_by_role("link", name="Что остановлено").click()
+        await page.get_by_role("link", name="Остановленные изменения").click()
         await expect(page.locator(f"tr{HELD}")).to_have_count(3)
         await expect(page.locator(f"tr{HELD}").first).to_contain_text("Рыбова А.")
         await expect(page.locator(f"tr{HELD}").first).to_contain_text("Телефон: – → +79161112233")
@@ -48,16 +48,16 @@ async def test_safety_stop_is_reviewed_and_released(tmp_path: Path) -> None:
         await page.set_viewport_size({"width": 1280, "height": 900})
 
         await page.locator(f"tr{HELD} input").first.check()
-        await page.get_by_label("Почему можно продолжить").fill("клиника подтвердила")
-        await page.get_by_role("button", name="Пропустить отмеченные").click()
-        await expect(page.get_by_role("status")).to_contain_text("Выбранное отправляется")
+        await page.get_by_label("Причина возобновления").fill("клиника подтвердила")
+        await page.get_by_role("button", name="Разрешить выбранные").click()
+        await expect(page.get_by_role("status")).to_contain_text("Выбранные изменения отправляются")
         await town.settles()
         await page.reload()
         await expect(page.locator(f"tr{HELD}")).to_have_count(2)
 
-        await page.get_by_label("Почему можно продолжить").fill("клиника подтвердила")
-        await page.get_by_role("button", name="Разрешить продолжить").click()
-        await expect(page.get_by_role("status")).to_contain_text("разрешить должен другой человек")
+        await page.get_by_label("Причина возобновления").fill("клиника подтвердила")
+        await page.get_by_role("button", name="Возобновить синхронизацию").click()
+        await expect(page.get_by_role("status")).to_contain_text("должен утвердить другой сотрудник")
         await town.settles()
         assert len(town.gosuslugi.refs("policy")) == 3
 

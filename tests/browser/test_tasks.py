@@ -112,7 +112,7 @@ async def view_current_problems(page: Page) -> None:
 
 
 async def view_overnight_incidents(page: Page) -> None:
-    await open_from_menu(page, "С прошлой смены")
+    await open_from_menu(page, "Отчёт за смену")
     await expect(page.locator("[data-trouble=unreachable]", has_text="ЕМИАС")).to_contain_text("2 ч 30 мин")
 
 
@@ -124,22 +124,22 @@ async def find_patient(page: Page) -> None:
 
 
 async def view_invalid_record(page: Page) -> None:
-    await open_from_menu(page, "Нужна проверка")
-    await page.get_by_role("link", name="не читается").click()
+    await open_from_menu(page, "Требует проверки")
+    await page.get_by_role("link", name="ошибка в данных").click()
     await expect(page.locator("[data-cause]", has_text="Дата рождения")).to_contain_text("31.02.1980")
 
 
 async def retry_delivery(page: Page) -> None:
     await open_from_menu(page, "Не доставлено")
     await page.locator("[data-dead] input").first.check()
-    await page.get_by_role("button", name="Повторить отмеченные").click()
-    await expect_status(page, "Отправляется снова")
+    await page.get_by_role("button", name="Повторить выбранные").click()
+    await expect_status(page, "Повторная отправка запущена")
 
 
 async def resolve_ten_conflicts(page: Page) -> None:
     await page.keyboard.press("g")
     await page.keyboard.press("c")
-    await expect(page.locator("h1")).to_contain_text("Противоречия")
+    await expect(page.locator("h1")).to_contain_text("Конфликты")
     await page.wait_for_load_state()  # shortcuts work only after the page has loaded
     for number in range(10):
         await page.keyboard.press("2")
@@ -147,8 +147,8 @@ async def resolve_ten_conflicts(page: Page) -> None:
 
 
 async def undo(page: Page) -> None:
-    await open_from_menu(page, "Противоречия")
-    await page.get_by_role("link", name="решено человеком").click()
+    await open_from_menu(page, "Конфликты")
+    await page.get_by_role("link", name="решено оператором").click()
     await page.locator("[data-conflict] a").first.click()
     await page.locator("#restore button").first.click()
     await expect(page.get_by_role("status").first).to_be_visible()
@@ -156,33 +156,33 @@ async def undo(page: Page) -> None:
 
 async def accept_rename(page: Page) -> None:
     await open_from_menu(page, "Изменения формата")
-    await page.get_by_role("button", name="Принять правку: Телефон").click()
-    await expect_status(page, "утвердить должен другой")
+    await page.get_by_role("button", name="Принять исправление: Телефон").click()
+    await expect_status(page, "должен утвердить другой")
 
 
 async def map_unknown_code(page: Page) -> None:
-    await open_from_menu(page, "Нужна проверка")
-    await page.get_by_role("link", name="не читается").click()
+    await open_from_menu(page, "Требует проверки")
+    await page.get_by_role("link", name="ошибка в данных").click()
     cause = page.locator("[data-cause]", has_text="PAUSED")
-    await cause.get_by_label("То же самое в системе").select_option(index=1)
+    await cause.get_by_label("Соответствует коду в системе").select_option(index=1)
     await cause.get_by_role("button", name="Предложить").click()
-    await expect_status(page, "утвердить должен другой")
+    await expect_status(page, "должен утвердить другой")
 
 
 async def approve_mapping(page: Page) -> None:
-    await open_from_menu(page, "Таблицы полей")
-    await page.locator("[data-waiting=policy]").get_by_role("button", name="Согласиться").click()
+    await open_from_menu(page, "Сопоставление полей")
+    await page.locator("[data-waiting=policy]").get_by_role("button", name="Утвердить").click()
     await expect(page.get_by_role("status")).to_be_visible()
 
 
 async def approve_next_stage(page: Page) -> None:
-    await open_from_menu(page, "Запуск по типам данных")
+    await open_from_menu(page, "Этапы запуска")
     await page.get_by_role("button", name="Утвердить: Полисы").click()
     await expect(page.get_by_role("status")).to_be_visible()
 
 
 async def pause_everything(page: Page) -> None:
-    await open_from_menu(page, "Запуск по типам данных")
+    await open_from_menu(page, "Этапы запуска")
     await page.get_by_role("button", name="Приостановить всё").click()
     box = page.locator(":popover-open, dialog[open]")
     await box.get_by_label("Причина").fill("проверяем выгрузку")
@@ -191,9 +191,9 @@ async def pause_everything(page: Page) -> None:
 
 
 async def verify_journal(page: Page) -> None:
-    await open_from_menu(page, "Журнал")
+    await open_from_menu(page, "Журнал аудита")
     await page.get_by_role("button", name="Проверить целостность").click()
-    await expect_status(page, "Записи журнала не изменены")
+    await expect_status(page, "Целостность журнала подтверждена")
 
 
 @pytest.mark.parametrize(

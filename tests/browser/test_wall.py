@@ -19,9 +19,9 @@ async def test_wall_display_needs_no_session(tmp_path: Path) -> None:
         await server.disagree(1)
         page = await watched.page(viewport={"width": 1280, "height": 900})
         await page.goto(f"{server.url}/wall")
-        await expect(page.locator("[data-health]")).to_contain_text("есть что решить")
+        await expect(page.locator("[data-health]")).to_contain_text("есть задачи")
         await server.does("pause", paused=True, reason="работы на линии", actor="anna")
-        await expect(page.locator("[data-health]")).to_have_text("Обмен приостановлен")
+        await expect(page.locator("[data-health]")).to_have_text("Синхронизация приостановлена")
         text = await page.locator("main").inner_text()
         assert "Полисы" in text
         assert [

@@ -62,14 +62,14 @@ async def test_assigned_record_is_locked_for_other_users(room: Console) -> None:
     )
     operator_row, senior_row = operator_page.locator("tbody tr").first, senior_page.locator("tbody tr").first
     await operator_row.get_by_role("button", name="Взять в работу").click()
-    await expect(operator_row.get_by_role("button", name="Вернуть в общий список")).to_be_visible()
+    await expect(operator_row.get_by_role("button", name="Снять с себя")).to_be_visible()
     await expect(senior_row).to_contain_text("В работе: operator, с")
-    await expect(senior_row.get_by_role("button", name="Верно это")).to_have_count(0)
+    await expect(senior_row.get_by_role("button", name="Выбрать")).to_have_count(0)
     await operator_page.get_by_label("В работе").select_option("mine")
     await expect(operator_page).to_have_url(f"{room.here.url}/conflicts?state=open&whose=mine")
     await expect(operator_page.locator("tbody tr")).to_have_count(1)
-    await senior_row.get_by_role("button", name="Взять себе").click()
-    await expect(senior_row.get_by_role("button", name="Верно это").first).to_be_visible()
+    await senior_row.get_by_role("button", name="Назначить себе").click()
+    await expect(senior_row.get_by_role("button", name="Выбрать").first).to_be_visible()
     await senior_page.goto(operator_page.url)
     await expect(senior_page.locator("tbody tr")).to_have_count(1)
     assert room.watched.complaints == []

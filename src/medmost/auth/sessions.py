@@ -129,7 +129,7 @@ class Auth:
         if name is None:
             raise Refused(
                 "MM-OPENID-ROLE",
-                "вас узнали, но роли в этом пульте у вас нет: обратитесь к администратору",
+                "вас узнали, но роли в этой веб-консоли у вас нет: обратитесь к администратору",
                 "you are authenticated but have no role in this console: contact an administrator",
             )
         return await self._create_session(name, now, by="openid")

@@ -148,7 +148,7 @@ def same_origin(request: WebRequest) -> bool:
 def _csrf_error() -> Fatal:
     return Fatal(
         "MM-WEB-CSRF",
-        "Действие пришло не со страницы пульта или страница устарела: откройте её снова",
+        "Запрос отправлен не из веб-консоли или страница устарела: обновите её",
         "the request did not come from a console page, or the page has expired: open it again",
     )
 

@@ -21,15 +21,15 @@ async def test_journal_is_filtered_by_actor_type_and_date(tmp_path: Path) -> Non
             return " ".join(words(body.decode()).split())
 
         assert "Приостановлено: Талоны. Причина: плановые работы." in await read("")
-        assert "Система сообщила" in await read("") or "Прочитан" in await read("")
+        assert "Система сообщила" in await read("") or "Выполнена полная загрузка" in await read("")
         user_entries = await read("people=yes")
         assert "плановые работы" in user_entries
-        assert "Прочитан" not in user_entries
+        assert "Выполнена полная загрузка" not in user_entries
         now = here.app.context.clock.now()
         _, journal = await here.does("journal.page", since=now + 1)
         assert journal["rows"] == []
-        assert "За это время таких записей нет." in await read("since=2100-01-01")
-        assert "За это время таких записей нет." in await read("until=2001-01-01")
+        assert "За этот период записей нет. Измените период или фильтры." in await read("since=2100-01-01")
+        assert "За этот период записей нет. Измените период или фильтры." in await read("until=2001-01-01")
         assert "плановые работы" in await read("since=31.12.2026")  # an invalid date is ignored
         form = {"_csrf": client.mark, "by_people": "True", "format": "csv"}
         async with client.session.post("/exports/journal", data=form) as response:
@@ -65,4 +65,4 @@ async def test_unmet_conditions_are_listed_first_with_their_action(tmp_path: Pat
         met = ["good" in row for row in rows]
         assert met == sorted(met)
         (audit,) = [row for row in rows if 'data-condition="audit"' in row]
-        assert 'value="audit">Сверить</button>' in audit
+        assert 'value="audit">Запустить сверку</button>' in audit

@@ -275,11 +275,11 @@ async def test_overview_displays_full_status(client: aiohttp.ClientSession) -> N
     assert code == 200
     assert headers["content-type"] == "text/html; charset=utf-8"
     for expected in (
-        "Обмен работает, есть что решить", "срок сертификата",
+        "Синхронизация работает, есть задачи", "истекает срок сертификата",
         "Госуслуги На связи", "ЕМИАС На связи", "Токен 51 мин 40 с", "Сертификат 12 дн",
-        "Полисы полный обмен 99,9 % 99,9 % 12 345 0 противоречие 2 не читается 1 2 4 с 3 мин",
+        "Полисы полная синхронизация 99,9 % 99,9 % 12 345 0 конфликт 2 ошибка в данных 1 2 4 с 3 мин",
         "Записи на приём для 25 % пациентов – 0 0 –",
-        "не доставлены 5", "Противоречий решено по правилам 31", "Поддержка: 8-800-000-00-00",
+        "не доставлены 5", "Конфликтов разрешено автоматически 31", "Поддержка: 8-800-000-00-00",
     ):  # fmt: skip
         assert expected in text, expected
     assert "built-in method" not in text, "a template label has the same name as a dict method"
@@ -310,7 +310,7 @@ async def test_outage_and_non_gost_signature_are_highlighted(
     html = await read_live_overview(client)
     assert 'data-health="unhealthy"' in html
     assert re.search(r'class="card system down" data-system="emias"', html)
-    assert re.search(r'class="warning" role="alert">Подпись ECDSA', html)
+    assert re.search(r'class="warning" role="alert">Используется подпись ECDSA', html)
     assert '<dd class="bad">остановлены</dd>' in html
     assert "<li>ЕМИАС: нет связи</li>" in html
 
@@ -327,10 +327,10 @@ async def test_retries_and_maintenance_are_displayed(client: aiohttp.ClientSessi
     context.current_status["kinds"]["policy"]["stale"] = ["emias"]
     await fetch(client, "/?lang=en")  # the language choice persists
     html = await read_live_overview(client)
-    assert "<dt>Planned work</dt><dd>under way, nothing is sent</dd>" in html
+    assert "<dt>Maintenance</dt><dd>in progress, sending is deferred</dd>" in html
     assert "<dt>Retries per minute</dt><dd>7</dd>" in html
     assert '<dt>Retries deferred</dt><dd class="bad">1,200</dd>' in html
-    assert 'data-label="Read" class="num bad"' in html
+    assert 'data-label="Since last poll" class="num bad"' in html
 
 
 async def test_live_update_is_html_fragment(client: aiohttp.ClientSession) -> None:

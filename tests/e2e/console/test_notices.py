@@ -188,7 +188,7 @@ async def test_token_failure_sends_one_notification() -> None:
         await harness.advance(5)
     await harness.emit("token-ok", "gosuslugi")
     await harness.advance(60)
-    assert harness.titles == ["medmost: Госуслуги: доступ не даётся"]
+    assert harness.titles == ["medmost: Госуслуги: отказ в доступе"]
     assert "ESIA-008010" in harness.sent[0][2]
     await harness.emit("token", "gosuslugi")
     await harness.advance(1)
@@ -260,7 +260,7 @@ async def test_brake_and_page_error_send_one_notification_each() -> None:
         await harness.emit("page", object_kind="slot", code="MM-SYS-PAGE")
         await harness.advance(30)
     assert sorted(harness.titles) == [
-        "medmost: ЕМИАС: непонятный ответ, Талоны",
+        "medmost: ЕМИАС: некорректный ответ, Талоны",
         "medmost: ЕМИАС: сработала защитная остановка, Полисы",
     ]
 
@@ -490,7 +490,7 @@ async def test_only_critical_notifications_are_sent_at_night() -> None:
     await harness.emit("drift", object_kind="visit", code="MM-DRIFT-LOST")
     await harness.emit("token")
     await harness.advance(3600, step=60)
-    assert harness.titles == ["medmost: ЕМИАС: доступ не даётся"]
+    assert harness.titles == ["medmost: ЕМИАС: отказ в доступе"]
     await harness.advance(6.2 * 3600, step=60)
     assert harness.titles[1:] == ["medmost: ЕМИАС: изменился формат записей, Записи на приём"]
 
@@ -508,8 +508,8 @@ async def test_contact_filters_by_kind_system_and_severity() -> None:
     await harness.advance(10)
     assert sorted((url, title.split(": ")[2]) for url, title, _ in harness.sent) == [
         ("duty://grave", "сработала защитная остановка, Полисы"),
-        ("duty://visits", "доступ не даётся"),
         ("duty://visits", "изменился формат записей, Записи на приём"),
+        ("duty://visits", "отказ в доступе"),
     ]
 
 

@@ -34,21 +34,21 @@ async def test_global_pause_is_overview_headline(here: Office) -> None:
         async with client.session.post("/stages/all/pause", data=form) as response:
             assert response.status == 200
     overview = await fetch_page(here, "viewer", "/")
-    assert 'data-health="all_paused">Обмен приостановлен' in overview
+    assert 'data-health="all_paused">Синхронизация приостановлена' in overview
     assert "senior, до " in overview
     assert "работы у провайдера" in overview
     async with here.browser("viewer") as client:
         client.session.cookie_jar.clear()
         async with client.session.get("/events") as response:
             public_overview = (await response.content.readuntil(b"data-what")).decode()
-    assert "Обмен приостановлен" in public_overview
+    assert "Синхронизация приостановлена" in public_overview
     assert "провайдера" not in public_overview, "the public display must not contain text entered by users"
 
 
 async def test_partial_pause_is_displayed(here: Office) -> None:
     await here.does("pause", kind="visit", paused=True, actor="anna", reason="сверяем")
     overview = await fetch_page(here, "viewer", "/")
-    assert "Часть обмена приостановлена" in overview
+    assert "Синхронизация частично приостановлена" in overview
     assert "Записи на приём · anna: сверяем" in overview
     assert "anna: сверяем" in await fetch_page(here, "viewer", "/stages")
 
@@ -81,7 +81,7 @@ async def test_timed_pause_expires(here: Office) -> None:
 
 async def test_pause_without_author_from_older_release_is_supported(here: Office) -> None:
     await here.town.database.write(lambda tx: kind_stages.set_paused(tx, "visit", True))
-    assert "Часть обмена приостановлена" in await fetch_page(here, "viewer", "/")
+    assert "Синхронизация частично приостановлена" in await fetch_page(here, "viewer", "/")
     await here.does("pause", kind="visit", paused=False)
     assert "приостановлен" not in await fetch_page(here, "viewer", "/stages")
 
@@ -90,8 +90,8 @@ async def test_proposals_are_listed_first_for_approvers(here: Office) -> None:
     await here.disagree(2)
     await here.does("bulk.propose", act="conflicts.resolve", take="emias", actor="senior2")
     overview = await fetch_page(here, "senior", "/")
-    assert overview.index("ждёт вашего утверждения") < overview.index('data-what="conflict"')
-    assert "ждёт вашего утверждения" not in await fetch_page(here, "viewer", "/")
+    assert overview.index("ожидает вашего утверждения") < overview.index('data-what="conflict"')
+    assert "ожидает вашего утверждения" not in await fetch_page(here, "viewer", "/")
     pending_counts = {}
     for role in ("senior", "viewer"):
         async with here.browser(role) as client:

@@ -41,4 +41,4 @@ async def test_conflict_includes_change_time_of_both_sides(tmp_path: Path) -> No
             for path in ("/conflicts", f"/conflicts/{row['id']}"):
                 _, body = await client.ask("GET", path)
                 assert body.decode().count("изменено <time>") == 2, path
-            assert "Кто изменил, система не сообщает." in body.decode()
+            assert "Автор изменения неизвестен." in body.decode()

@@ -31,7 +31,7 @@ async def test_contact_with_only_email_is_notified(tmp_path: Path) -> None:
             here.browser("senior") as client,
         ):
             status, page = await add_contact(client, mail=" anna@example.org ")
-            assert (status, '<td data-label="Куда">Почта</td>' in page) == (200, True)
+            assert (status, '<td data-label="Каналы">Почта</td>' in page) == (200, True)
             assert (await here.does("notices.test"))[1] == [
                 {"name": "Анна", "channel": "mail", "taken": True}
             ]

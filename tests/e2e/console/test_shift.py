@@ -94,7 +94,7 @@ async def test_report_is_available_as_page_and_api(here: Office) -> None:
     async with here.browser("viewer") as client, client.session.get("/shift?hours=24&lang=ru") as response:
         page = await response.text()
     assert response.status == 200
-    for text in ("система не отвечает", "2 ч 30 мин", "boris", "Приостановлено", "Нужна проверка"):
+    for text in ("система не отвечает", "2 ч 30 мин", "boris", "Приостановлено", "Требует проверки"):
         assert text in page
     async with here.browser("viewer") as client:
         status, report = await client.ask("GET", "/api/v1/shift?hours=24")

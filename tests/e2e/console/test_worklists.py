@@ -208,7 +208,7 @@ async def test_printed_list_displays_filters_and_is_journaled(here: Office) -> N
         status, page = await viewer.ask("GET", f"/print/conflicts?clinic={CLINICS[0]}&whose=free")
         text = page.decode()
         assert (status, text.count("<tr><td>")) == (200, 3)
-        assert "ГП 8 · В работе: ни у кого" in text
+        assert "ГП 8 · В работе: не назначено" in text
         assert "Чижова" not in text, "printouts for viewers must not contain values"
         assert (await viewer.ask("GET", "/print/users"))[0] == 404
     async with here.browser("security") as officer:

@@ -110,7 +110,7 @@ async def test_officer_erases_patient_and_gets_certificate(tmp_path: Path) -> No
 
         number = str(policy(1)["policyNumber"])
         async with client.session.get("/links/erase") as form:
-            assert "Уничтожить данные человека" in await form.text()
+            assert "Уничтожить данные пациента" in await form.text()
         status, page = await erase("7799999999999999")
         assert (status, "MM-ERASE-NOBODY" in page) == (400, True)
         status, page = await erase(f"{number[:4]} {number[4:]}")

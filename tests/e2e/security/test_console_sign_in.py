@@ -80,7 +80,7 @@ async def test_anonymous_user_is_redirected_to_sign_in(door: Door) -> None:
     async with door.browser() as client:
         async with client.get("/", headers={"Accept": "text/html"}) as response:
             assert response.url.path == "/sign-in"
-            assert "Вход в пульт" in await response.text()
+            assert "Вход в веб-консоль" in await response.text()
         async with client.get("/events/conflicts") as response:
             assert response.status == 401
             assert (await response.json(content_type=None))["code"] == "MM-WEB-SIGN-IN"
@@ -106,7 +106,7 @@ async def test_wrong_password_and_unknown_user_get_same_response(door: Door) -> 
                 assert response.status == 401
                 pages.append((await response.text()).replace(name, ""))
     assert pages[0] == pages[1]
-    assert "не подходят" in pages[0]
+    assert "Неверное имя пользователя или пароль" in pages[0]
     # An unknown username is not journaled, because it may be a password typed into the wrong field.
     assert door.journal() == [("sign-in.refused", "operator")]
 

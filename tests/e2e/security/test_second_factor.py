@@ -113,7 +113,7 @@ async def test_user_can_change_own_password(here: Office) -> None:
         assert "MM-USER-PASSWORD" in await fetch_page(
             client, "/own/password", password=PASSWORD, new="password123"
         )
-        assert "Пароль сменён" in await fetch_page(
+        assert "Пароль изменён" in await fetch_page(
             client, "/own/password", password=PASSWORD, new=NEW_PASSWORD
         )
         assert (await other.ask("GET", "/api/v1/session"))[0] == 401

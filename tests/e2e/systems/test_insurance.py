@@ -127,7 +127,7 @@ async def test_pages_show_register_result(tmp_path: Path) -> None:
             ).fetchall()
         )
         async with env.browser("operator") as client:
-            says = "По данным ФЕРЗЛ у человека действует другой полис"
+            says = "По данным ФЕРЗЛ у пациента действует другой полис"
             for path in (f"/pairs/{pair}", f"/conflicts/{conflict}"):
                 status, page = await client.ask("GET", path)
                 assert (status, says in page.decode()) == (200, True), path

@@ -34,12 +34,14 @@ async def test_each_status_shows_its_channel(tmp_path: Path, capsys: pytest.Capt
             headers = {"Accept": "text/html"}
             async with client.session.get(f"/pairs/{pair}", headers=headers) as response:
                 page = await response.text()
-        table = re.search(r"<h2>Как статусы ушли на Госуслуги</h2>.*?</table>", page, re.DOTALL)
+        table = re.search(r"<h2>Статусы, отправленные на Госуслуги</h2>.*?</table>", page, re.DOTALL)
         assert table is not None, page
-        ways = dict(re.findall(r'<th scope="row">(.*?)</th>.*?data-label="Каким путём">(.*?)<', table[0]))
-        assert ways.pop("Нужно исправить") == "через обмен"
+        ways = dict(re.findall(r'<th scope="row">(.*?)</th>.*?data-label="Канал">(.*?)<', table[0]))
+        assert ways.pop("Нужно исправить") == "через API обмена"
         assert "medmost не отправлял" in ways.values()
         order = str(town.emias.doc("request", ref)["orderId"])
         _, cards = await env.does("pairs.show", kind="request", key=order, values=True, titles=True)
         print_pair(msgspec.to_builtins(cards))
-        assert re.search(r"Нужно исправить, [^\n]*: (через обмен|by the exchange)", capsys.readouterr().out)
+        assert re.search(
+            r"Нужно исправить, [^\n]*: (через API обмена|through the exchange API)", capsys.readouterr().out
+        )

@@ -135,7 +135,7 @@ async def remove_contact(app: App, request: RemoveContact) -> dict[str, str]:
         if not contacts.remove(tx, name):
             raise Fatal(
                 "MM-NTF-NOBODY",
-                f"Через пульт такой получатель не заведён: {name}; остальные записаны в contacts.people",
+                f"В веб-консоли нет такого получателя: {name}; остальные записаны в contacts.people",
                 "no contact with this name was added in the console: "
                 f"{name}; other contacts are defined in contacts.people",
             )
@@ -210,7 +210,7 @@ def check_hosts(app: App) -> list[CheckFinding]:
             severity="warning",
             system="",
             kind="",
-            ru="уведомления из пульта могут уходить на любой адрес интернета",
+            ru="уведомления из веб-консоли могут уходить на любой адрес интернета",
             en="contacts added in the console can send notifications to any internet host",
             todo_ru="перечислите узлы, куда они уходят: notices.hosts",
             todo_en="list the allowed hosts in notices.hosts",

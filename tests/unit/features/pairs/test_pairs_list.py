@@ -94,7 +94,7 @@ async def test_terminal_output_uses_field_titles(tmp_path: Path, capsys: pytest.
             "Полис",
             "Фамилия: Воробьёва",
             "Дата рождения: 15.03.1985",
-            "Дата рождения: не тот формат",
+            "Дата рождения: неверный формат",
         ):
             assert title in output
         for name in ("last_name", "birth_date", "format"):

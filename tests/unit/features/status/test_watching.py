@@ -96,7 +96,7 @@ async def test_one_trace_id_links_the_read_to_the_write(tmp_path: Path) -> None:
         write_step = next(step for step in steps if step.tone == "carried")
         same = [step.what for step in reversed(steps) if step.way == write_step.way]
         assert write_step.way
-        assert same[0].startswith("Прочитано")
+        assert same[0].startswith("Получены изменения")
         assert same[1:] == ["Отправляется в Госуслуги", "Госуслуги: создание, принято"]
 
 

@@ -44,13 +44,22 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Choose the temporary directory and the directory for shared test servers.
+    """Choose the language, the temporary directory and the directory for shared test servers.
 
     The servers are shared by the entire run. The main process chooses their directory and stops them.
     """
+    _use_default_language()
     if "TMPDIR" not in os.environ:
         _use_tmpfs()
     brokers.announce()
+
+
+def _use_default_language() -> None:
+    """Make commands print Russian, whatever the language of the developer's environment."""
+    os.environ.pop("MEDMOST_LANG", None)
+    if inherited := os.environ.pop("LC_ALL", None):  # it would override LC_MESSAGES
+        os.environ["LANG"] = inherited
+    os.environ["LC_MESSAGES"] = "C"
 
 
 def _use_tmpfs() -> None:

@@ -12,7 +12,7 @@ import signal
 import socket
 import sys
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
@@ -58,7 +58,7 @@ LEFT_BY_0_1_0 = frozenset(
 """Names, without endings, in the folder of a demonstration of release 0.1.0, which left no mark."""
 
 
-def main() -> None:
+def main(args: Sequence[str] | None = None) -> None:
     """The entry point. Exit codes: 0 level and agreed, 1 not, 2 wrong use."""
     parser = argparse.ArgumentParser(prog="make demo", description=__doc__)
     parser.add_argument("--once", action="store_true", help="bring one world level, audit it, exit")
@@ -83,9 +83,9 @@ def main() -> None:
         metavar="DIR",
         help="synchronize the FHIR bundles and NDJSON files in DIR; implies --once and --emias fhir-r4",
     )
-    if parser.parse_args().channels:
+    if parser.parse_args(args).channels:
         parser.set_defaults(people=channels.DEFAULT_PEOPLE)
-    options = parser.parse_args()
+    options = parser.parse_args(args)
     if options.fhir_data is not None:
         options.emias, options.people = "fhir-r4", 10  # the smallest world of the simulator
     if options.channels and options.emias is not None:

@@ -1,8 +1,10 @@
-"""A compatibility alias for `python -m medmost.cli.demo`, the demo's entry point in release 0.1.0."""
+"""The only module of medmost that imports the demo. A production installation omits both."""
 
 from __future__ import annotations
 
 from medmost_demo.demo import main
+
+__all__ = ["main"]
 
 if __name__ == "__main__":
     main()

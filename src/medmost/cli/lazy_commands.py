@@ -12,6 +12,8 @@ import typer
 from typer.main import get_command_name
 from typer.models import CommandInfo, TyperInfo
 
+from medmost.cli.command_names import aliases_in
+
 
 class LazyGroup(typer.Typer):
     """A command group that imports the Typer `app` from `module` when its commands are first accessed."""
@@ -31,8 +33,9 @@ class LazyGroup(typer.Typer):
 def prune_commands(app: typer.Typer, args: Collection[str]) -> typer.Typer:
     """Return a copy of `app` in which commands that are not in `args` are stubs with only their help text.
 
-    This is safe because an invoked command always appears in the arguments under its full name.
+    This is safe because an invoked command always appears in the arguments under its full name or alias.
     """
+    args = [aliases_in([]).get(arg, arg) for arg in args]
     pruned = copy.copy(app)
     pruned.registered_commands = [_command_or_stub(command, args) for command in app.registered_commands]
     pruned.registered_groups = [_group_or_stub(group, args) for group in app.registered_groups]

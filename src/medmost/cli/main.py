@@ -8,13 +8,15 @@ from __future__ import annotations
 import os
 import sys
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 import typer
 
 from medmost import __version__
+from medmost.cli.arguments import HELP_OPTIONS
+from medmost.cli.demo_command import demo
 from medmost.cli.lazy_commands import LazyGroup, prune_commands
-from medmost.cli.usage import Commands, run_commands
+from medmost.cli.usage import COMPLETE_VARIABLE, Commands, run_commands
 from medmost.domain.errors import MedmostError
 from medmost.features.acceptance.cli import accept
 from medmost.features.access.cli import access
@@ -25,7 +27,7 @@ from medmost.features.erasure.cli import erase
 from medmost.features.pairs.cli import pairs_app
 from medmost.features.runs.migration.cli import audit, migrate
 from medmost.features.stages.schemas import SetPause
-from medmost.features.state.cli import print_restored
+from medmost.features.state.cli import print_restored, restore_summary
 from medmost.features.state.schemas import Backup
 from medmost.features.status.cli import (
     print_shift,
@@ -36,56 +38,55 @@ from medmost.features.status.cli import (
 )
 from medmost.features.status.schemas import ShowShift, ShowStatus, SyncNow
 from medmost.terminal.config import load_command_config
-from medmost.terminal.execute import act, ask
-from medmost.terminal.options import Config, Json, Kind
+from medmost.terminal.execute import act, ask, finish
+from medmost.terminal.options import AlwaysJson, Config, Json, Kind
 from medmost.terminal.output import as_json, out, print_error, print_localized
 
 app = typer.Typer(
     cls=Commands,
     add_completion=False,
+    context_settings={"help_option_names": list(HELP_OPTIONS)},
     no_args_is_help=True,
     pretty_exceptions_enable=False,
-    help="Держит Госуслуги и ЕМИАС в согласии.",
+    help="Синхронизация данных между Госуслугами и ЕМИАС.",
 )
 
 
-config_app = typer.Typer(no_args_is_help=True, help="Настройки")
+config_app = typer.Typer(no_args_is_help=True, help="Просмотр настроек")
 
 
 GROUPS: Final[dict[str, typer.Typer]] = {
     "pairs": pairs_app,
     "conflicts": conflicts_app,
-    "link": LazyGroup("medmost.features.links.cli", help="Подключения учётных записей к полисам"),
-    "stage": LazyGroup("medmost.features.stages.cli", help="Этапы типов данных"),
-    "channel": LazyGroup("medmost.features.stages.channel_cli", help="Каналы типов данных к Госуслугам"),
-    "system": LazyGroup("medmost.features.acceptance.system_cli", help="Системы, описанные файлом"),
+    "link": LazyGroup("medmost.features.links.cli", help="Подключение полисов к учётным записям"),
+    "stage": LazyGroup("medmost.features.stages.cli", help="Этапы ввода в эксплуатацию"),
+    "channel": LazyGroup("medmost.features.stages.channel_cli", help="Каналы передачи данных на Госуслуги"),
+    "system": LazyGroup("medmost.features.acceptance.system_cli", help="Проверка файлов описания систем"),
     "config": config_app,
-    "journal": LazyGroup("medmost.features.journal.cli", help="Журнал"),
+    "journal": LazyGroup("medmost.features.journal.cli", help="Выгрузка и проверка журнала аудита"),
     "dead": dead_app,
-    "mapping": LazyGroup("medmost.features.mappings.cli", help="Таблицы полей"),
+    "mapping": LazyGroup("medmost.features.mappings.cli", help="Сопоставление полей"),
     "dictionaries": LazyGroup(
-        "medmost.features.documents.dictionaries.cli", help="Официальные справочники (НСИ) для документов"
+        "medmost.features.documents.dictionaries.cli", help="Справочники НСИ для документов"
     ),
-    "documents": LazyGroup("medmost.features.documents.cli", help="Документы для РЭМД и их подписи"),
-    "brakes": LazyGroup(
-        "medmost.features.brakes.cli", help="Защитные остановки: что стоит, пока не посмотрит человек"
-    ),
-    "user": LazyGroup("medmost.features.users.cli", help="Пользователи пульта"),
+    "documents": LazyGroup("medmost.features.documents.cli", help="Документы для РЭМД и их подписание"),
+    "brakes": LazyGroup("medmost.features.brakes.cli", help="Просмотр и снятие защитных остановок"),
+    "user": LazyGroup("medmost.features.users.cli", help="Пользователи веб-консоли"),
     "notify": LazyGroup(
         "medmost.features.notifications.cli",
-        help="Уведомления: проверка, открытые происшествия, подтверждение",
+        help="Уведомления и инциденты",
     ),
-    "state": LazyGroup("medmost.features.state.cli", help="База состояния целиком"),
-    "runs": LazyGroup("medmost.features.runs.cli", help="Сверки, планы и миграции: ход и итоги"),
+    "state": LazyGroup("medmost.features.state.cli", help="Обслуживание базы данных"),
+    "runs": LazyGroup("medmost.features.runs.cli", help="История сверок, планов и миграций"),
     "gate": LazyGroup(
         "medmost.features.stages.cli",
         "gate_app",
-        help="Условия перехода: что тип данных должен показать, прежде чем medmost станет писать",
+        help="Критерии перехода на следующий этап",
     ),
     "entries": LazyGroup(
-        "medmost.features.double_entry.cli", help="Двойной ввод: сравнения, ответы на них, цифры"
+        "medmost.features.double_entry.cli", help="Двойной ввод: сравнения, их разбор и статистика"
     ),
-    "key": LazyGroup("medmost.features.keys.cli", help="Ключ, которым зашифровано состояние"),
+    "key": LazyGroup("medmost.features.keys.cli", help="Ключи шифрования базы данных"),
 }
 
 
@@ -93,27 +94,65 @@ for name, group in GROUPS.items():
     app.add_typer(group, name=name)
 
 
+def _print_version(requested: bool) -> None:
+    if requested:
+        out.print(f"medmost {__version__}")
+        raise typer.Exit
+
+
 @app.callback()
 def options(
-    language: Annotated[str, typer.Option("--lang", help="ru или en", envvar="MEDMOST_LANG")] = "ru",
+    config: Config = None,
+    _language: Annotated[  # `run_commands` applies it, because the help needs it earlier
+        str,
+        typer.Option(
+            "--lang",
+            help="язык вывода: ru или en (по умолчанию — язык локали, иначе ru)",
+            envvar="MEDMOST_LANG",
+            show_default=False,
+        ),
+    ] = "ru",
+    _version: Annotated[
+        bool,
+        typer.Option("--version", help="показать версию и выйти", callback=_print_version, is_eager=True),
+    ] = False,
 ) -> None:
-    os.environ["MEDMOST_LANG"] = language
+    if config is not None:
+        os.environ["MEDMOST_CONFIG"] = str(config)
 
 
 @app.command()
-def version() -> None:
-    """Версия программы."""
-    out.print(__version__)
+def version(json: Json = False) -> None:
+    """Показать версию."""
+    finish((0, {"version": __version__}), json, lambda result: out.print(result["version"]))
+
+
+@app.command()
+def completion(
+    shell: Annotated[Literal["bash", "zsh", "fish"], typer.Argument(help="командная оболочка")],
+) -> None:
+    """Вывести скрипт автодополнения для командной оболочки.
+
+    Чтобы включить автодополнение в Bash, добавьте в ~/.bashrc строку: eval "$(medmost completion bash)"
+    """
+    from typer.completion import get_completion_script  # type: ignore[attr-defined]  # not in its __all__
+
+    out.print(get_completion_script(prog_name="medmost", complete_var=COMPLETE_VARIABLE, shell=shell))
+
+
+app.command("demo")(demo)
 
 
 @app.command()
 def init(
-    folder: Path,
-    emias: Annotated[
-        str, typer.Option("--emias", help="что стоит на месте ЕМИАС, например fhir-r4")
-    ] = "emias",
+    folder: Annotated[Path, typer.Argument(help="каталог конфигурации")],
+    emias: Annotated[str, typer.Option("--emias", help="система вместо ЕМИАС, например fhir-r4")] = "emias",
+    json: Json = False,
 ) -> None:
-    """Новая папка настроек: всё на этапе observe, ключ, образцы."""
+    """Создать каталог конфигурации.
+
+    В нём будут ключ шифрования и примеры файлов. Все типы данных начинают с этапа observe.
+    """
     from medmost.config import write_defaults
 
     try:
@@ -121,6 +160,8 @@ def init(
     except MedmostError as error:
         print_error(error)
         raise typer.Exit(2) from error
+    if json:
+        finish((0, {"folder": str(folder.resolve())}), json)
     print_localized(
         f"Готово: {folder.resolve()}. Дальше: medmost access проведёт по регистрации",
         f"Done: {folder.resolve()}. Next, medmost access guides you through registration",
@@ -132,7 +173,11 @@ app.command("access")(access)
 
 @app.command("run")
 def run_(config: Config = None) -> None:
-    """Всё в одном процессе: опрос, доставка, вебхуки, уведомления, пульт."""
+    """Запустить сервис в одном процессе.
+
+    Процесс выполняет опрос и доставку, принимает вебхуки, отправляет уведомления и обслуживает
+    веб-консоль.
+    """
     import asyncio
 
     from medmost.logging import configure
@@ -144,10 +189,13 @@ def run_(config: Config = None) -> None:
 
 @app.command()
 def worker(
-    roles: Annotated[str, typer.Option("--roles", help="через запятую, например poll,relay,deliver")],
+    roles: Annotated[str, typer.Option("--roles", help="роли через запятую, например poll,relay,deliver")],
     config: Config = None,
 ) -> None:
-    """Один процесс из нескольких, с названными ролями; только с PostgreSQL."""
+    """Запустить рабочий процесс с заданными ролями.
+
+    Требуется PostgreSQL.
+    """
     import asyncio
 
     from medmost.logging import configure
@@ -166,23 +214,32 @@ app.command("accept")(accept)
 
 @app.command()
 def sync(config: Config = None, kind: Kind = None, json: Json = False) -> None:
-    """Опросить обе стороны сейчас и доставить всё, что отстало."""
+    """Опросить обе системы и отправить все изменения.
+
+    Код возврата 1, если возникли ошибки или данные не синхронизированы.
+    """
     ask(config, SyncNow(kind=kind), json, print_synced_plain, at_terminal=print_synced)
 
 
 @app.command()
 def status(config: Config = None, json: Json = False) -> None:
-    """Состояние обеих систем и каждого типа данных."""
+    """Показать состояние систем и типов данных.
+
+    Код возврата 1, если система недоступна или данные не синхронизированы.
+    """
     ask(config, ShowStatus(), json, print_status_plain, at_terminal=print_status)
 
 
 @app.command()
 def shift(
     config: Config = None,
-    hours: Annotated[float, typer.Option(min=0.1, max=744, help="за сколько последних часов")] = 12.0,
+    hours: Annotated[float, typer.Option(min=0.1, max=744, help="период отчёта в часах")] = 12.0,
     json: Json = False,
 ) -> None:
-    """С прошлой смены: сбои с их длительностью, остановки, отказы и что сделали люди."""
+    """Показать отчёт за смену.
+
+    В отчёт входят сбои и их длительность, защитные остановки, отказы и действия пользователей.
+    """
     ask(config, ShowShift(hours=hours), json, print_shift)
 
 
@@ -194,31 +251,42 @@ app.command("audit")(audit)
 
 @app.command()
 def pause(
-    what: Annotated[str | None, typer.Argument()] = None,
+    what: Annotated[
+        str | None, typer.Argument(help="тип данных или система: gosuslugi, emias (по умолчанию все)")
+    ] = None,
     config: Config = None,
-    reason: Annotated[str, typer.Option("--reason", help="почему: видно в пульте и в журнале")] = "",
+    reason: Annotated[
+        str, typer.Option("--reason", help="причина; отображается в веб-консоли и журнале аудита")
+    ] = "",
     minutes: Annotated[
-        int | None, typer.Option("--minutes", min=1, help="на сколько минут; иначе до resume")
+        int | None,
+        typer.Option(
+            "--minutes",
+            min=1,
+            help="возобновить через указанное число минут (по умолчанию — по команде resume)",
+        ),
     ] = None,
     json: Json = False,
 ) -> None:
-    """Ничего не отправлять: один тип данных, в одну систему (gosuslugi, emias) или совсем;
-    опрос идёт дальше.
-    """
+    """Приостановить отправку; опрос продолжится."""
     act(config, SetPause(kind=what, paused=True, reason=reason, minutes=minutes), json)
 
 
 @app.command()
 def resume(
-    what: Annotated[str | None, typer.Argument()] = None, config: Config = None, json: Json = False
+    what: Annotated[
+        str | None, typer.Argument(help="тип данных или система: gosuslugi, emias (по умолчанию все)")
+    ] = None,
+    config: Config = None,
+    json: Json = False,
 ) -> None:
-    """Снова отправлять."""
+    """Возобновить отправку."""
     act(config, SetPause(kind=what, paused=False), json)
 
 
 @config_app.command("show")
-def config_show(config: Config = None) -> None:
-    """Настройки, как они поняты; секреты скрыты."""
+def config_show(config: Config = None, _json: AlwaysJson = False) -> None:
+    """Показать действующие настройки; секреты скрыты."""
     from medmost.config import describe
 
     try:
@@ -232,23 +300,35 @@ app.command("erase")(erase)
 
 
 @app.command()
-def backup(file: Path, config: Config = None, json: Json = False) -> None:
-    """Согласованная копия базы состояния, без остановки."""
+def backup(
+    file: Annotated[Path, typer.Argument(help="файл резервной копии")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Создать резервную копию базы данных без остановки сервиса."""
     act(config, Backup(file=str(file.resolve())), json)
 
 
 @app.command()
-def restore(file: Path, config: Config = None) -> None:
-    """Вернуть базу состояния из копии; прежняя остаётся рядом."""
+def restore(
+    file: Annotated[Path, typer.Argument(help="файл резервной копии")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Восстановить базу данных из резервной копии.
+
+    Прежняя база сохраняется в том же каталоге.
+    """
     from medmost.features.state.restore import restore_state
 
     restored = restore_state(load_command_config(config), file)
-    print_restored(restored)
+    finish((0, restore_summary(restored)), json, print_restored)
 
 
 def main() -> None:
     """Run the command specified by `sys.argv` and exit."""
-    sys.exit(run_commands(prune_commands(app, sys.argv[1:])))
+    completed = os.environ.get("COMP_WORDS") or os.environ.get("_TYPER_COMPLETE_ARGS") or ""
+    sys.exit(run_commands(prune_commands(app, [*sys.argv[1:], *completed.split()])))
 
 
 if __name__ == "__main__":

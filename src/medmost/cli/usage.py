@@ -1,24 +1,49 @@
-"""Top-level error handling. Invalid usage prints a one-line hint and exits with status 2."""
+"""The root command group and top-level error handling. Invalid usage prints one line and exits with 2."""
 
 from __future__ import annotations
 
+import os
 import sys
+from difflib import get_close_matches
 from typing import Any
 
 import typer
 from typer.core import TyperGroup
 from typer.exceptions import Abort, TyperException
 
-from medmost.cli.help import choose_language, load_help, translate
+from medmost.cli.arguments import scan
+from medmost.cli.command_names import SECTIONS, aliases_in
+from medmost.cli.help import prepare_help, translate
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.files.access import to_file_error
 from medmost.terminal.encoding import configure_output_encoding
 from medmost.terminal.execute import exit_for_error
 from medmost.terminal.output import print_error
 
+COMPLETE_VARIABLE = "_MEDMOST_COMPLETE"
+"""The environment variable that the completion script sets when it calls medmost."""
+
 
 class Commands(TyperGroup):
-    """The root command group. It converts an unhandled `MedmostError` into an exit with `ended_by`."""
+    """The root command group, which accepts aliases, and global options in any position."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        return super().parse_args(ctx, scan(self, args).args)
+
+    def list_commands(self, ctx: Any) -> list[str]:
+        """Return the command names in the order of the help's sections."""
+        listed = [name for section in SECTIONS for name in section.commands]
+        return listed + [name for name in super().list_commands(ctx) if name not in listed]
+
+    def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
+        """Complete a command name. Offer aliases if no name matches."""
+        return super().shell_complete(ctx, incomplete) or [
+            _renamed(item, alias)
+            for alias, name in aliases_in([]).items()
+            if alias.startswith(incomplete)
+            for item in TyperGroup.shell_complete(self, ctx, name)
+            if item.value == name
+        ]
 
     def invoke(self, ctx: Any) -> Any:
         try:
@@ -27,17 +52,33 @@ class Commands(TyperGroup):
             raise exit_for_error(error) from error
 
 
+def _renamed(item: Any, value: str) -> Any:
+    item.value = value
+    return item
+
+
 def run_commands(app: typer.Typer) -> int:
     """Run the command specified by `sys.argv` and return its exit code."""
     configure_output_encoding()
-    choose_language(sys.argv[1:])
     command = typer.main.get_command(app)
-    if _shows_help(app, sys.argv[1:]):  # preparing help is slow, so skip it otherwise
-        load_help()
+    line = scan(command, sys.argv[1:])
+    if language := line.global_options.get("--lang"):  # help and usage errors precede the root callback
+        os.environ["MEDMOST_LANG"] = language
+    if os.environ.get(COMPLETE_VARIABLE):
+        from typer.completion import completion_init  # type: ignore[attr-defined]  # not in its __all__
+
+        completion_init()
         translate(command)
+    elif line.shows_help:  # preparing help is slow, so skip it otherwise
+        prepare_help(command)
     try:
-        _reject_repeated_options(command, sys.argv[1:])
-        code = command(standalone_mode=False)
+        if name := line.repeated_option:
+            raise Fatal(
+                "MM-CLI-USAGE",
+                f"Параметр {name} принимает одно значение: выполните команду для каждого значения отдельно",
+                f"{name} takes a single value: run the command once for each value",
+            )
+        code = command(prog_name="medmost", standalone_mode=False)
     except Fatal as error:
         print_error(error)
         return 2
@@ -47,7 +88,7 @@ def run_commands(app: typer.Typer) -> int:
         if type(error).__name__ == "NoArgsIsHelpError":
             error.show()  # type: ignore[attr-defined]  # NoArgsIsHelpError defines it
         else:
-            print_error(sentence(error))
+            print_error(usage_error(error))
         return 2
     except OSError as error:
         file_error = to_file_error(error)
@@ -58,60 +99,35 @@ def run_commands(app: typer.Typer) -> int:
     return code if isinstance(code, int) else 0
 
 
-def _reject_repeated_options(command: Any, words: list[str]) -> None:
-    """Reject an option that takes one value but was given several. Typer would silently use the last.
-
-    `--config` and `--lang` are exempt because wrapper scripts rely on overriding them.
-    """
-    values: dict[str, str] = {}
-    remaining = iter(words)
-    for word in remaining:
-        name, equals, value = word.partition("=")
-        option = next((param for param in command.params if name in param.opts and name[:1] == "-"), None)
-        if option is None:
-            command = getattr(command, "commands", {}).get(word, command)
-        elif not option.is_flag:
-            value = value if equals else next(remaining, "")
-            if (
-                not (option.multiple or name in ("--config", "--lang"))
-                and values.setdefault(name, value) != value
-            ):
-                raise Fatal(
-                    "MM-CLI-USAGE",
-                    f"Ключ {name} принимает одно значение: выполните команду для каждого значения отдельно",
-                    f"{name} takes a single value: run the command once for each value",
-                )
-
-
-def _shows_help(app: typer.Typer, args: list[str]) -> bool:
-    """Return whether the arguments will display help. A group without a subcommand also does."""
-    groups = {group.name for group in app.registered_groups}
-    return "--help" in args or not args or args[-1] in groups
-
-
-def sentence(error: TyperException) -> Fatal:
+def usage_error(error: TyperException) -> Fatal:
     """Convert a Typer usage error into an error that describes the problem and refers to `--help`."""
     context = getattr(error, "ctx", None)
     help_command = f"{context.command_path if context is not None else 'medmost'} --help"
-    ru = _russian_message(error, context)
-    return Fatal(
-        "MM-CLI-USAGE",
-        f"{ru}; как вызывать, покажет {help_command}",
-        f"{error.format_message().rstrip('.')}; run {help_command} for usage",
-    )
+    if error.message.startswith("No such command") and context is not None:
+        typo = error.message.split("'")[1]
+        ru, en = f"Нет такой команды: {typo}", f"No such command '{typo}'"
+        names = [*context.command.commands, *aliases_in(context.command_path.split()[1:])]
+        suggestions = get_close_matches(typo, names, n=1)
+    elif type(error).__name__ == "NoSuchOption":
+        typo = getattr(error, "option_name", "")
+        ru, en = f"Нет такого параметра: {typo}", error.message
+        suggestions = get_close_matches(typo, getattr(error, "possibilities", None) or (), n=1, cutoff=0.7)
+    else:
+        ru, en, suggestions = _russian_message(error), error.format_message().rstrip("."), []
+    if suggestions:
+        ru, en = f"{ru}. Возможно, вы имели в виду {suggestions[0]}?", f"{en}. Did you mean {suggestions[0]}?"
+    else:
+        ru, en = f"{ru}.", f"{en}."
+    return Fatal("MM-CLI-USAGE", f"{ru} Справка: {help_command}", f"{en} Run {help_command} for usage")
 
 
-def _russian_message(error: TyperException, context: Any) -> str:
-    name = type(error).__name__
+def _russian_message(error: TyperException) -> str:
     parameter = getattr(error, "param", None)
     hint = "" if parameter is None else parameter.get_error_hint()
-    if name == "NoSuchOption":
-        return f"Нет такого ключа: {getattr(error, 'option_name', '')}"
-    if name == "MissingParameter":
+    if type(error).__name__ == "MissingParameter":
         return f"Не хватает {hint}"
     if parameter is not None:
-        return f"Не подходит значение {hint}"
-    if error.message.startswith("No such command") and context is not None:
-        commands = ", ".join(context.command.list_commands(context))
-        return f"Нет такой команды: {error.message.split(chr(39))[1]}; есть {commands}"
+        return f"Недопустимое значение {hint}"
+    if error.message.startswith("Missing command"):
+        return "Не указана команда"
     return f"Команда составлена неверно ({error.message.rstrip('.')})"

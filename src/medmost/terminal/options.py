@@ -11,17 +11,23 @@ import typer
 if TYPE_CHECKING:
     from medmost.domain.values.moscow_time import Span
 
-Config = Annotated[Path | None, typer.Option("--config", help="папка настроек", envvar="MEDMOST_CONFIG")]
-Json = Annotated[bool, typer.Option("--json", help="машинный вид")]
+Config = Annotated[
+    Path | None, typer.Option("--config", help="каталог конфигурации", envvar="MEDMOST_CONFIG")
+]
+Json = Annotated[bool, typer.Option("--json", help="вывести результат в JSON")]
+AlwaysJson = Annotated[bool, typer.Option("--json", help="ни на что не влияет: вывод всегда в JSON")]
 Kind = Annotated[str | None, typer.Option("--kind", help="только этот тип данных")]
-Clinic = Annotated[str | None, typer.Option("--clinic", help="только этой клиники: её OID")]
-Older = Annotated[float | None, typer.Option("--older", min=0, help="только то, что ждёт столько часов")]
+KindArgument = Annotated[str, typer.Argument(help="тип данных, например policy")]
+Clinic = Annotated[str | None, typer.Option("--clinic", help="только медицинская организация с этим OID")]
+Older = Annotated[float | None, typer.Option("--older", min=0, help="только старше указанного числа часов")]
 _DATE_FORMATS = ["%Y-%m-%d", "%d.%m.%Y"]
 Since = Annotated[
-    datetime | None, typer.Option("--since", formats=_DATE_FORMATS, help="не раньше этого дня (по Москве)")
+    datetime | None,
+    typer.Option("--since", formats=_DATE_FORMATS, help="начиная с этой даты (по московскому времени)"),
 ]
 Until = Annotated[
-    datetime | None, typer.Option("--until", formats=_DATE_FORMATS, help="не позже этого дня (по Москве)")
+    datetime | None,
+    typer.Option("--until", formats=_DATE_FORMATS, help="по эту дату включительно (по московскому времени)"),
 ]
 
 

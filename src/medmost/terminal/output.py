@@ -1,4 +1,4 @@
-"""Localized command output. The default is Russian, and `MEDMOST_LANG=en` or `--lang en` selects English."""
+"""Command output in Russian or English."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ from rich.console import Console
 from medmost.domain.errors import MedmostError
 from medmost.operations.progress import Progress as Report
 
+LOCALE_VARIABLES = ("LC_ALL", "LC_MESSAGES", "LANG")
+"""The variables that select the language of messages, in POSIX order of precedence."""
 PIPE_WIDTH = 10_000
 """Line width if the output is not a terminal, so that pipes and logs receive values without truncation."""
 
@@ -30,7 +32,17 @@ err = _console(stderr=True)
 
 
 def lang() -> Literal["ru", "en"]:
-    return "en" if os.environ.get("MEDMOST_LANG", "ru").lower().startswith("en") else "ru"
+    """Return the language that `MEDMOST_LANG` or else the locale names. `--lang` sets that variable.
+
+    The language is Russian if neither names Russian or English, as with the locales `C` and `C.UTF-8`.
+    """
+    locale = next(filter(None, map(os.environ.get, LOCALE_VARIABLES)), "")
+    for name in (os.environ.get("MEDMOST_LANG", ""), locale):
+        if name.lower().startswith("en"):
+            return "en"
+        if name.lower().startswith("ru"):
+            break
+    return "ru"
 
 
 def localized(ru: str, en: str) -> str:

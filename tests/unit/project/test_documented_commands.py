@@ -19,7 +19,7 @@ PAGES = sorted([*ROOT.glob("README*.md"), ROOT / "CONTRIBUTING.md", *ROOT.glob("
 COMMAND = typer.main.get_command(app)
 PROGRAMS = ("medmost", "medmost-stand")
 WRAPPERS = ("sudo", "exec", "nohup", "time")
-EXAMPLES = dict.fromkeys(("ID", "IDS", "N", "PAIR", "NUMBER", "НОМЕР", "RUN"), "17")
+EXAMPLES = dict.fromkeys(("ID", "IDS", "N", "PAIR", "NUMBER", "НОМЕР", "RUN"), "17") | {"SHELL": "bash"}
 """Sample values for placeholders whose values the program validates."""
 
 

@@ -19,14 +19,18 @@ from medmost.terminal.output import localized, out
 def accept(
     config: Config = None,
     report: Annotated[
-        Path | None, typer.Option("--report", help="папка для протокола: HTML, JUnit, JSON")
+        Path | None, typer.Option("--report", help="каталог для протокола: HTML, JUnit, JSON")
     ] = None,
     read_only: Annotated[
-        bool, typer.Option("--read-only", help="только читать: для настоящего контура")
+        bool, typer.Option("--read-only", help="не выполнять запись (для промышленной среды)")
     ] = False,
     json: Json = False,
 ) -> None:
-    """Программа испытаний: записи туда и обратно, без дублей, понятные отказы; всё внесённое удаляется."""
+    """Провести приёмочные испытания и удалить тестовые записи.
+
+    Проверяются двусторонняя синхронизация, отсутствие дублей и обработка отказов. Код возврата 1, если
+    испытания не пройдены.
+    """
     from medmost.features.acceptance.report import write_protocol
 
     code, result = perform(config, AcceptSystems(read_only=read_only))

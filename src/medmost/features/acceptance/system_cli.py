@@ -21,8 +21,11 @@ app = typer.Typer()
 
 
 @app.command("check")
-def check(file: Annotated[Path, typer.Argument(metavar="FILE")], json: Json = False) -> None:
-    """Проверить файл системы и сказать, чего medmost с ней обещать не может. Никуда не обращается."""
+def check(
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="файл описания системы (YAML)")],
+    json: Json = False,
+) -> None:
+    """Проверить файл системы и перечислить гарантии, которые с ней недоступны. Запросы не отправляются."""
     from medmost.systems.adapter.definition.capabilities import limits_of
     from medmost.systems.adapter.definition.load import load_system
 
@@ -49,15 +52,18 @@ def _check_with_mappings(system: SystemFile, file: Path) -> None:
 @app.command("try")
 def try_(
     system: Annotated[str, typer.Argument(metavar="SYSTEM", help="gosuslugi или emias")],
-    kind: Annotated[str, typer.Option("--kind", help="каким типом данных")] = "policy",
+    kind: Annotated[str, typer.Option("--kind", help="тип данных для проверки")] = "policy",
     write: Annotated[
-        bool, typer.Option("--write", help="создать, изменить и удалить пробную запись")
+        bool, typer.Option("--write", help="создать, изменить и удалить тестовую запись")
     ] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="писать и в рабочий контур")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="разрешить запись в промышленной среде")] = False,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Показать делом, какие обещания система выполняет. Код 1, если какое-то не выполнено."""
+    """Проверить гарантии системы тестовыми запросами.
+
+    Код возврата 1, если проверка не пройдена.
+    """
     if system not in tuple(Side):
         raise typer.BadParameter(localized("нужно gosuslugi или emias", "gosuslugi or emias is needed"))
     request = TrySystem(side=Side(system), kind=kind, write=write, yes=yes)

@@ -25,12 +25,18 @@ if TYPE_CHECKING:
 def access(
     config: Config = None,
     answers: Annotated[Path | None, typer.Option("--answers", help="файл TOML с ответами")] = None,
-    set_: Annotated[list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="один ответ")] = None,
-    register: Annotated[bool, typer.Option("--register", help="зарегистрировать вызовами стенда")] = False,
+    set_: Annotated[
+        list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="задать один ответ")
+    ] = None,
+    register: Annotated[
+        bool, typer.Option("--register", help="зарегистрироваться через API тестового стенда")
+    ] = False,
     json: Json = False,
 ) -> None:
-    """Провести по регистрации: ключ и запрос на сертификат, ключи API, секреты, адреса;
-    показать, чего не хватает.
+    """Настроить доступ к системам и показать, чего не хватает.
+
+    Мастер регистрации: ключ, запрос на сертификат, ключи API, секреты и адреса. Код возврата 1, если
+    регистрация не завершена.
     """
     import asyncio
 

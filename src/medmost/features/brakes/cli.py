@@ -26,31 +26,34 @@ app = typer.Typer()
 
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
-    """Какие защитные остановки сработали и почему. 0 — никаких, 1 — есть."""
+    """Показать активные защитные остановки и их причины.
+
+    Код возврата 1, если они есть.
+    """
     ask(config, ListBrakes(), json, print_brakes)
 
 
 @app.command("show")
 def show_held(
-    id_: Annotated[int, typer.Argument(metavar="ID")],
-    after: Annotated[int | None, typer.Option(help="дальше этой записи")] = None,
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из brakes list")],
+    after: Annotated[int | None, typer.Option(help="начать после этой записи")] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Что ждёт за защитной остановкой: запись за записью."""
+    """Показать изменения, задержанные защитной остановкой."""
     ask(config, ShowBrake(id=id_, after=after, limit=PAGE, values=True), json, print_held_changes)
 
 
 @app.command("release")
 def release(
-    ids: Annotated[list[int], typer.Argument(metavar="ID…")],
-    reason: Annotated[str | None, typer.Option(help="почему можно продолжить")] = None,
-    only: Annotated[list[str] | None, typer.Option(help="только это изменение, номер из show")] = None,
-    kind: Annotated[str | None, typer.Option(help="только этот тип данных, если стоят все")] = None,
+    ids: Annotated[list[int], typer.Argument(metavar="ID…", help="ID из brakes list")],
+    reason: Annotated[str | None, typer.Option(help="обоснование для журнала аудита")] = None,
+    only: Annotated[list[str] | None, typer.Option(help="только это изменение (ID из brakes show)")] = None,
+    kind: Annotated[str | None, typer.Option(help="только этот тип данных, если остановлены все")] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Продолжить обмен: причина понята."""
+    """Снять защитные остановки и возобновить синхронизацию."""
     if reason is None and not json and sys.stdin.isatty() and sys.stdout.isatty():
         reason = typer.prompt(localized("Почему можно продолжить", "Why is it safe to resume"), default="")
     request = ReleaseBrakes(ids=ids, reason=reason or "", only=only or [], kind=kind)

@@ -20,10 +20,16 @@ from medmost.terminal.output import lang, localized, out, print_localized
 
 def check(
     config: Config = None,
-    report: Annotated[Path | None, typer.Option("--report", help="файл .html или .json к заявке")] = None,
+    report: Annotated[
+        Path | None,
+        typer.Option("--report", help="сохранить отчёт для заявки на доступ в файл .html или .json"),
+    ] = None,
     json: Json = False,
 ) -> None:
-    """Обе системы отвечают, подпись и токены приняты, образцы записей понятны; что не так и что делать."""
+    """Проверить подключение к системам и предложить исправления.
+
+    Проверяются доступность, подписи, токены и образцы записей. Код возврата 1, если найдены ошибки.
+    """
     from medmost.features.checks.report import check_report_target, write_check_report
 
     if report is not None:

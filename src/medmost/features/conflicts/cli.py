@@ -97,7 +97,7 @@ def print_conflicts_plain(rows: list[dict[str, Any]]) -> None:
         out.print(f"{row['id']}  {row['kind']} {row['field']}{values}")
 
 
-conflicts_app = typer.Typer(no_args_is_help=True, help="Противоречия, которые решает человек")
+conflicts_app = typer.Typer(no_args_is_help=True, help="Просмотр и разрешение конфликтов")
 
 
 MAX_CONFLICTS: Final = 200
@@ -108,14 +108,19 @@ MAX_CONFLICTS: Final = 200
 def conflicts_list(
     config: Config = None,
     state: Annotated[str, typer.Option(help="open, decided, resolved, void")] = "open",
-    values: Annotated[bool, typer.Option("--values", help="показать значения (личные данные!)")] = False,
+    values: Annotated[
+        bool, typer.Option("--values", help="показать значения (персональные данные!)")
+    ] = False,
     json: Json = False,
     kind: Kind = None,
-    field: Annotated[str | None, typer.Option(help="только об этом поле")] = None,
+    field: Annotated[str | None, typer.Option(help="только это поле")] = None,
     clinic: Clinic = None,
     older: Older = None,
 ) -> None:
-    """Противоречия, которые требуют решения."""
+    """Показать конфликты, которые требуют решения.
+
+    Код возврата 0, даже если они есть.
+    """
     if json or not sys.stdout.isatty():
         request = ListConflicts(
             state=state, values=values, kind=kind, field=field, clinic=clinic, older=older
@@ -130,25 +135,35 @@ def conflicts_list(
 
 @conflicts_app.command("show")
 def conflicts_show(
-    id_: Annotated[int, typer.Argument(metavar="ID")],
-    values: Annotated[bool, typer.Option("--values", help="показать значения (личные данные!)")] = False,
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из conflicts list")],
+    values: Annotated[
+        bool, typer.Option("--values", help="показать значения (персональные данные!)")
+    ] = False,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Одно противоречие: что говорит каждая система, когда это изменили и кто."""
+    """Показать значения обеих систем в конфликте, время и автора изменения."""
     ask(config, ShowConflict(id=id_, values=values), json, at_terminal=print_conflict)
 
 
 @conflicts_app.command("resolve")
 def conflicts_resolve(
-    id_: Annotated[int, typer.Argument(metavar="ID")],
-    take: Annotated[str | None, typer.Option(help="gosuslugi или emias")] = None,
-    set_: Annotated[str | None, typer.Option("--set", metavar="FIELD=VALUE")] = None,
-    alike: Annotated[bool, typer.Option("--alike", help="и все такие же, вместе с --take")] = False,
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из conflicts list")],
+    take: Annotated[str | None, typer.Option(help="чьё значение принять: gosuslugi или emias")] = None,
+    set_: Annotated[
+        str | None,
+        typer.Option("--set", metavar="FIELD=VALUE", help="задать другое значение в обеих системах"),
+    ] = None,
+    alike: Annotated[
+        bool, typer.Option("--alike", help="разрешить и все аналогичные конфликты (вместе с --take)")
+    ] = False,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Решить противоречие. Если запись с тех пор изменилась, ответ не принимается."""
+    """Разрешить конфликт.
+
+    Если запись за это время изменилась, решение отклоняется.
+    """
     if (take is None) == (set_ is None) or take not in (None, "gosuslugi", "emias") or (alike and not take):
         print_error(
             Fatal(
@@ -167,10 +182,10 @@ def conflicts_resolve(
 
 @conflicts_app.command("restore")
 def conflicts_restore(
-    id_: Annotated[int, typer.Argument(metavar="ID")],
-    take: Annotated[str, typer.Option(help="gosuslugi или emias: чьё прежнее значение верно")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из conflicts list")],
+    take: Annotated[str, typer.Option(help="чьё прежнее значение верно: gosuslugi или emias")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Вернуть в обе системы значение, которое заменило решение."""
+    """Восстановить перезаписанное значение в обеих системах."""
     act(config, RestoreValue(id=id_, take=take), json)

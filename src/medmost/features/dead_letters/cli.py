@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Annotated, Any
 
 import typer
 
@@ -37,25 +37,39 @@ def print_dead_letters(rows: list[dict[str, Any]]) -> None:
     print_localized(ru, "To send again: medmost dead retry ID; to leave it as it is: medmost dead drop ID")
 
 
-dead_app = typer.Typer(no_args_is_help=True, help="Доставки, которым не помогли 72 часа ожидания")
+dead_app = typer.Typer(no_args_is_help=True, help="Изменения, не доставленные за 72 часа")
 
 
 @dead_app.command("list")
 def dead_list(
     config: Config = None, json: Json = False, kind: Kind = None, clinic: Clinic = None, older: Older = None
 ) -> None:
-    """Что не доставлено за 72 часа."""
+    """Показать изменения, не доставленные за 72 часа.
+
+    Код возврата 0, даже если они есть.
+    """
     request = ListDead(kind=kind, clinic=clinic, older=older)
     ask(config, request, json, at_terminal=print_dead_letters)
 
 
 @dead_app.command("retry")
-def dead_retry(ids: list[str], config: Config = None, json: Json = False) -> None:
-    """Пробовать снова."""
+def dead_retry(
+    ids: Annotated[list[str], typer.Argument(help="ID из dead list")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Повторить доставку."""
     act(config, RetryDead(ids=ids), json)
 
 
 @dead_app.command("drop")
-def dead_drop(ids: list[str], config: Config = None, json: Json = False) -> None:
-    """Оставить ту сторону как есть, пока одна из записей не изменится."""
+def dead_drop(
+    ids: Annotated[list[str], typer.Argument(help="ID из dead list")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Отменить доставку.
+
+    Запись в системе-получателе останется прежней, пока не изменится одна из двух записей.
+    """
     act(config, DropDead(ids=ids), json)

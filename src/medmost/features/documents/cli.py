@@ -24,16 +24,19 @@ def list_(
     state: Annotated[str, typer.Option(help="unsigned, signed, sent, registered, refused")] = "unsigned",
     kind: Kind = None,
     clinic: Clinic = None,
-    doctor: Annotated[str | None, typer.Option(help="только этого врача: СНИЛС или фамилия")] = None,
+    doctor: Annotated[str | None, typer.Option(help="только этот врач: СНИЛС или фамилия")] = None,
     patient: Annotated[
-        str | None, typer.Option(help="только этого пациента: номер полиса, СНИЛС или записи")
+        str | None, typer.Option(help="только этот пациент: номер полиса, СНИЛС или ID записи")
     ] = None,
     since: Since = None,
     until: Until = None,
-    limit: Annotated[int, typer.Option(help="не больше стольких")] = 200,
+    limit: Annotated[int, typer.Option(help="максимальное число строк")] = 200,
     json: Json = False,
 ) -> None:
-    """Что ждёт подписи врача, по порядку. Код 1, если есть."""
+    """Показать документы, ожидающие подписи врача, начиная со старых.
+
+    Код возврата 1, если они есть. Для других значений --state код возврата 0.
+    """
     request = ListDocuments(
         state=state, limit=limit, kind=kind, clinic=clinic, doctor=doctor, **days(since, until)
     )
@@ -45,26 +48,32 @@ def list_(
 
 @app.command("check")
 def check(
-    kind: Annotated[str | None, typer.Argument(metavar="KIND", help="тип данных; без него все")] = None,
+    kind: Annotated[str | None, typer.Argument(metavar="KIND", help="тип данных (по умолчанию все)")] = None,
     config: Config = None,
-    limit: Annotated[int, typer.Option(help="сколько последних записей типа данных")] = 1000,
+    limit: Annotated[int, typer.Option(help="число последних записей каждого типа данных")] = 1000,
     json: Json = False,
 ) -> None:
-    """Чего не хватает записям для документов. Ничего не сохраняется и не отправляется. Код 1, если есть."""
+    """Проверить, хватает ли в записях данных для документов.
+
+    Ничего не сохраняется и не отправляется. Код возврата 1, если данных не хватает.
+    """
     ask(config, CheckDocuments(kind=kind, limit=limit), json, show_missing_data)
 
 
 @app.command("show")
 def show_(
     what: Annotated[
-        str, typer.Argument(metavar="ID", help="номер документа — или тип данных, если дальше ключ")
+        str, typer.Argument(metavar="ID", help="ID документа или тип данных, если далее указан ключ")
     ],
-    key: Annotated[str | None, typer.Argument(help="части ключа записи через |")] = None,
+    key: Annotated[str | None, typer.Argument(help="части ключа записи, разделённые символом |")] = None,
     config: Config = None,
-    file: Annotated[Path | None, typer.Option("--file", help="записать файл документа сюда")] = None,
+    file: Annotated[Path | None, typer.Option("--file", help="сохранить документ в этот файл")] = None,
     json: Json = False,
 ) -> None:
-    """Файл документа, или каким он был бы у записи: ничего не отправляется. 1 — записи чего-то не хватает."""
+    """Вывести документ или сформировать его по записи без отправки.
+
+    Код возврата 1, если в записи не хватает данных.
+    """
     if key is None and not what.isdecimal():
         raise typer.BadParameter(
             localized("нужен номер документа либо ТИП и КЛЮЧ", "specify either an ID, or KIND and KEY")
@@ -92,12 +101,12 @@ def _write(content: bytes, file: Path | None) -> None:
 
 @app.command("sign")
 def sign(
-    id_: Annotated[int, typer.Argument(metavar="ID")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из documents list")],
     file: Annotated[Path, typer.Argument(help="отсоединённая подпись врача (.sig, .p7s)")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Принести подпись врача. Подпись организации medmost поставит сам."""
+    """Загрузить подпись врача. Подпись организации добавляется автоматически."""
     act(config, SignDocument(id=id_, signature=file.read_bytes()), json)
 
 

@@ -38,35 +38,42 @@ def entries_list(
         str | None, typer.Option(help="waiting, equal, undecided, medmost, gosuslugi, emias …")
     ] = None,
     organization: Organization = None,
-    after: Annotated[int, typer.Option(help="номер последнего показанного")] = 0,
-    limit: Annotated[int, typer.Option(help="не больше стольких")] = 50,
+    after: Annotated[int, typer.Option(help="начать после этого ID")] = 0,
+    limit: Annotated[int, typer.Option(help="максимальное число строк")] = 50,
     json: Json = False,
 ) -> None:
-    """Сравнения, которые ждут ответа. Код 1, если есть."""
+    """Показать сравнения, которые требуют проверки.
+
+    Код возврата 1, если они есть. С --verdict код возврата 0.
+    """
     request = ListEntries(kind=kind, verdict=verdict, organization=organization, after=after, limit=limit)
     ask(config, request, json, _print_entries)
 
 
 @app.command("show")
 def entries_show(
-    id_: Annotated[int, typer.Argument(metavar="ID")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из entries list")],
     config: Config = None,
     json: Json = False,
-    values: Annotated[bool, typer.Option("--values", help="показать значения (личные данные!)")] = False,
+    values: Annotated[
+        bool, typer.Option("--values", help="показать значения (персональные данные!)")
+    ] = False,
 ) -> None:
-    """Одно сравнение: что записал бы medmost и что ввёл человек."""
+    """Показать сравнение: что записал бы medmost и что ввёл сотрудник."""
     ask(config, ShowEntry(id=id_, values=values), json)
 
 
 @app.command("judge")
 def entries_judge(
-    verdict: Annotated[str, typer.Argument(help="medmost, gosuslugi, emias, both-fine; в shadow ещё right")],
-    ids: Annotated[list[int], typer.Argument(metavar="IDS")],
+    verdict: Annotated[
+        str, typer.Argument(help="medmost, gosuslugi, emias, both-fine; на этапе shadow также right")
+    ],
+    ids: Annotated[list[int], typer.Argument(metavar="IDS", help="ID из entries list")],
     config: Config = None,
     json: Json = False,
-    reason: Annotated[str, typer.Option("--reason", help="почему; хранится зашифрованным")] = "",
+    reason: Annotated[str, typer.Option("--reason", help="обоснование (хранится в зашифрованном виде)")] = "",
 ) -> None:
-    """Кто ошибся: medmost, вводивший на Госуслугах, вводивший в ЕМИАС, или допустимо и так, и так."""
+    """Указать источник ошибки: medmost, ввод на Госуслугах, ввод в ЕМИАС или оба значения допустимы."""
     act(config, JudgeEntries(ids=ids, verdict=verdict, reason=reason), json)
 
 
@@ -75,10 +82,13 @@ def entries_corrections(
     config: Config = None,
     kind: Kind = None,
     organization: Organization = None,
-    file: Annotated[Path | None, typer.Option("--file", help="записать список в .xlsx")] = None,
+    file: Annotated[Path | None, typer.Option("--file", help="сохранить список в файл .xlsx")] = None,
     json: Json = False,
 ) -> None:
-    """Что людям исправить и где. Ключи скрыты. Код 1, если есть."""
+    """Показать записи, которые должны исправить сотрудники.
+
+    Ключи записей замаскированы. Код возврата 1, если такие записи есть.
+    """
     target = str(file.resolve()) if file else None
     request = ListCorrections(kind=kind, organization=organization, file=target, lang=lang())
     ask(config, request, json, _print_corrections)
@@ -86,9 +96,14 @@ def entries_corrections(
 
 @app.command("needed")
 def entries_needed(
-    number: Annotated[str, typer.Argument(metavar="NUMBER")], config: Config = None, json: Json = False
+    number: Annotated[str, typer.Argument(metavar="NUMBER", help="номер полиса")],
+    config: Config = None,
+    json: Json = False,
 ) -> None:
-    """Вводить ли ещё записи этого полиса в обеих системах: twice — да, once — medmost передаст сам."""
+    """Проверить, нужен ли ещё двойной ввод для полиса.
+
+    В JSON: twice — нужен, once — записи синхронизирует medmost.
+    """
     ask(config, ShowNeeded(policy_number=number), json)
 
 
@@ -97,12 +112,13 @@ def entries_numbers(
     config: Config = None,
     kind: Kind = None,
     by: Annotated[
-        str, typer.Option("--by", help="через запятую: kind, day, operation, organization, field")
+        str,
+        typer.Option("--by", help="группировка (через запятую): kind, day, operation, organization, field"),
     ] = "kind",
-    days: Annotated[int, typer.Option("--days", help="за столько дней; 0 — за всё время")] = 0,
+    days: Annotated[int, typer.Option("--days", help="число дней; 0 — за всё время")] = 0,
     json: Json = False,
 ) -> None:
-    """Сколько сравнено, сколько раз ошибся medmost и сколько раз люди."""
+    """Показать число сравнений, ошибок medmost и ошибок сотрудников."""
     ask(config, CountEntries(kind=kind, by=by.split(","), days=days), json, _print_statistics)
 
 

@@ -14,13 +14,16 @@ from medmost.terminal.output import print_localized
 
 
 def erase(
-    policy: Annotated[str, typer.Argument(help="номер полиса, нынешний или прежний")],
-    act: Annotated[Path, typer.Argument(help="файл, куда записать акт")],
-    reason: Annotated[str, typer.Option("--reason", help="причина, для акта")],
+    policy: Annotated[str, typer.Argument(help="текущий или прежний номер полиса")],
+    act: Annotated[Path, typer.Argument(help="файл для акта уничтожения")],
+    reason: Annotated[str, typer.Option("--reason", help="причина, указываемая в акте")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Уничтожить данные пациента и записать акт с выгрузкой из журнала. Вернуть их нельзя."""
+    """Безвозвратно уничтожить данные пациента.
+
+    Команда формирует акт уничтожения с выпиской из журнала аудита.
+    """
     request = ErasePerson(policy=policy, file=str(act.resolve()), reason=reason)
     ask(config, request, json, show)
 

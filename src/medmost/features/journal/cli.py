@@ -28,23 +28,29 @@ def verify(
         list[Path] | None,
         typer.Argument(
             metavar="FILE",
-            help="выгрузки журнала и файлы контрольных точек; без них проверяется журнал этой установки",
+            help="выгрузки журнала и файлы контрольных точек (по умолчанию журнал этой установки)",
         ),
     ] = None,
     keys: Annotated[
-        list[Path] | None, typer.Option("--key", help="открытый ключ в PEM; прежний можно указать ещё раз")
+        list[Path] | None,
+        typer.Option("--key", help="открытый ключ в формате PEM; для прежних ключей повторите параметр"),
     ] = None,
     authority: Annotated[
-        Path | None, typer.Option("--authority", help="сертификат службы меток времени или его центра, PEM")
+        Path | None,
+        typer.Option(
+            "--authority", help="сертификат службы меток времени или её удостоверяющего центра в формате PEM"
+        ),
     ] = None,
     digests: Annotated[
-        list[str] | None, typer.Option("--digest", help="отпечаток контрольной точки из уведомления")
+        list[str] | None, typer.Option("--digest", help="хеш контрольной точки из уведомления")
     ] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Проверить, что в журнале ничего не изменили, не удалили и не добавили. Для файлов не нужны ни
-    настройки, ни база состояния.
+    """Проверить целостность журнала аудита.
+
+    Для проверки файлов не нужны ни конфигурация, ни база данных. Код возврата 1, если события изменены,
+    удалены или добавлены.
     """
     if not files:
         ask(config, VerifyJournal(), json, at_terminal=show_faults)
@@ -74,20 +80,22 @@ def _read_key(path: Path) -> PublicKey:
 def export(
     config: Config = None,
     act: Annotated[
-        str | None, typer.Option("--act", help="только такие действия: stage.set, migration.begin …")
+        str | None, typer.Option("--act", help="только эти действия: stage.set, migration.begin …")
     ] = None,
-    who: Annotated[str | None, typer.Option("--actor", help="только действия этого человека")] = None,
+    who: Annotated[str | None, typer.Option("--actor", help="только действия этого пользователя")] = None,
     way: Annotated[
-        str | None, typer.Option("--way", help="только один путь: его номер — в истории записи")
+        str | None, typer.Option("--way", help="только эта трассировка (её ID указан в истории записи)")
     ] = None,
     to: Annotated[
         Path | None,
         typer.Option(
-            "--to", help="весь журнал с контрольными точками в файл, который проверит и посторонний"
+            "--to", help="сохранить весь журнал с контрольными точками в файл для независимой проверки"
         ),
     ] = None,
+    json: Json = False,
 ) -> None:
-    """Записи журнала строками JSON, от новых к старым.
+    """Выгрузить журнал аудита в формате JSON Lines, начиная с новых событий.
+
     Ключи и значения записей пациентов в журнал не попадают.
     """
     if to is not None:
@@ -97,7 +105,7 @@ def export(
                 "--to exports the entire journal and cannot be filtered",
             )
             raise exit_for_error(Fatal("MM-CLI-EXPORT", ru, en))
-        ask(config, WriteJournal(file=str(to.resolve())), json=False, shown=show_file)
+        ask(config, WriteJournal(file=str(to.resolve())), json, show_file)
     code, result = perform(config, Export(what="journal", act=act, actor=who, way=way, by=actor()))
     for row in result["rows"]:
         entry = dict(zip(result["columns"], row, strict=True))
@@ -106,9 +114,10 @@ def export(
 
 
 @app.command("key")
-def key(config: Config = None) -> None:
-    """Открытый ключ, которым проверяют контрольные точки журнала."""
-    ask(config, ShowJournalKey(), json=False, shown=lambda pem: out.print(pem, end=""))
+def key(config: Config = None, json: Json = False) -> None:
+    """Вывести открытый ключ для проверки контрольных точек журнала."""
+    code, pem = perform(config, ShowJournalKey())
+    finish((code, {"public_key": pem}), json, lambda _: out.print(pem, end=""))
 
 
 # ---------------------------------------------------------------- output

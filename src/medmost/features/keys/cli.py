@@ -21,19 +21,19 @@ def rotate(
         typer.Option(
             "--to",
             metavar="REF",
-            help="новый ключ: file:…, env:…, command:…, vault:… или pkcs11:…; без неё файл заменяется",
+            help="новый ключ: file:…, env:…, command:…, vault:… или pkcs11:… (иначе заменяется файл ключа)",
         ),
     ] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Сменить ключ, не останавливая работу. Если прервать, повторный вызов продолжит."""
+    """Сменить ключ без остановки сервиса. Если смена прервана, запустите команду повторно."""
     ask(config, RotateKey(to=to), json, print_rotation)
 
 
 @app.command("people")
 def people(config: Config = None, json: Json = False) -> None:
-    """Создать файл ключей пациентов для базы PostgreSQL; остальные процессы должны стоять."""
+    """Создать файл ключей пациентов для базы PostgreSQL. Сначала остановите остальные процессы."""
     ask(config, MakePeopleKeys(), json, print_patient_key_file)
 
 

@@ -30,7 +30,7 @@ from medmost.terminal.output import err, localized, out, print_localized
 app = typer.Typer()
 
 
-Values = Annotated[bool, typer.Option("--values", help="показать номера полисов (личные данные!)")]
+Values = Annotated[bool, typer.Option("--values", help="показать номера полисов (персональные данные!)")]
 
 
 PART_BYTES = 32 * 1024 * 1024
@@ -46,25 +46,29 @@ def add(
     consent: Annotated[Path, typer.Option(help="файл согласия")],
     config: Config = None,
     birth_date: Annotated[
-        str, typer.Option(help="дата рождения с бумаги, ДД.ММ.ГГГГ: сверяется с ЕМИАС")
+        str, typer.Option(help="дата рождения из согласия, ДД.ММ.ГГГГ; сверяется с ЕМИАС")
     ] = "",
+    json: Json = False,
 ) -> None:
-    """Подключение по согласию на бумаге."""
+    """Подключить полис по бумажному согласию.
+
+    Код возврата 1, если подключение отклонено.
+    """
     row = {"oid": oid, "policy_number": policy, "birth_date": birth_date, "consent": _consent_of(consent)}
-    _link(config, [row])
+    _link(config, [row], json=json)
 
 
 @app.command("import")
 def import_(
-    file: Path,
+    file: Annotated[Path, typer.Argument(help="файл CSV или XLSX")],
     config: Config = None,
-    dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="только показать, что было бы подключено")
-    ] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="только показать, что будет подключено")] = False,
     json: Json = False,
 ) -> None:
-    """Много подключений: таблица (CSV, XLSX) со столбцами oid, policy_number,
-    consent и birth_date (если есть).
+    """Подключить полисы по списку из файла CSV или XLSX.
+
+    Столбцы: oid, policy_number, consent и необязательный birth_date. Код возврата 1, если есть
+    отклонённые строки.
     """
     from medmost.features.links.consent_file import read_consents
     from medmost.features.links.consent_wording import count_wordings
@@ -90,17 +94,17 @@ def list_(
     config: Config = None,
     state: Annotated[str | None, typer.Option(help="active, suspended, waiting, refused, revoked")] = None,
     clinic: Annotated[
-        str | None, typer.Option(help="только пациентов этой поликлиники прикрепления: её OID")
+        str | None, typer.Option(help="только пациенты, прикреплённые к поликлинике с этим OID")
     ] = None,
     patient: Annotated[
-        str | None, typer.Option(help="только этого человека: номер полиса, СНИЛС или учётной записи ЕСИА")
+        str | None, typer.Option(help="только этот пациент: номер полиса, СНИЛС или учётная запись ЕСИА")
     ] = None,
     since: Since = None,
     until: Until = None,
     values: Values = False,
     json: Json = False,
 ) -> None:
-    """Подключения."""
+    """Показать подключения."""
     query = ListLinks(values=values, state=state, clinic=clinic, **days(since, until))
     if patient:
         consents = perform(config, FindLinks(patient))[1]
@@ -110,20 +114,22 @@ def list_(
 
 @app.command("follow")
 def follow(
-    pair: Annotated[int, typer.Argument(metavar="PAIR")],
+    pair: Annotated[int, typer.Argument(metavar="PAIR", help="ID пары нового полиса")],
     config: Config = None,
     json: Json = False,
     another: Annotated[
-        bool, typer.Option("--another", help="это другой человек: подключение не переходит")
+        bool, typer.Option("--another", help="полис принадлежит другому человеку: не переносить подключение")
     ] = False,
 ) -> None:
-    """Ответить, чей это новый полис: подключённого человека (подключение перейдёт на него) или другого."""
+    """Подтвердить, что новый полис принадлежит тому же гражданину, и перенести на него подключение."""
     act(config, FollowLink(pair=pair, same=not another), json)
 
 
 @app.command("confirm")
 def confirm(
-    id_: Annotated[int, typer.Argument(metavar="ID")], config: Config = None, json: Json = False
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из link list")],
+    config: Config = None,
+    json: Json = False,
 ) -> None:
     """Возобновить приостановленное подключение после проверки."""
     act(config, ConfirmLink(id=id_), json)
@@ -131,9 +137,11 @@ def confirm(
 
 @app.command("revoke")
 def revoke(
-    id_: Annotated[int, typer.Argument(metavar="ID")], config: Config = None, json: Json = False
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из link list")],
+    config: Config = None,
+    json: Json = False,
 ) -> None:
-    """Отозвать подключение: больше ничего личного не передаётся, тела записей стираются."""
+    """Отозвать согласие: остановить синхронизацию медицинских записей и удалить их содержимое из базы."""
     act(config, RevokeLink(id=id_), json)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -14,8 +15,8 @@ from medmost.features.mappings.schemas import ApplyMappings, DiffMappings, EndDr
 from medmost.files.access import inherit_owner, make_directory
 from medmost.terminal.config import config_folder
 from medmost.terminal.execute import act, ask, finish, perform
-from medmost.terminal.options import Config, Json
-from medmost.terminal.output import as_json, lang, out, print_error, print_localized
+from medmost.terminal.options import AlwaysJson, Config, Json, KindArgument
+from medmost.terminal.output import as_json, lang, localized, out, print_error, print_localized
 
 if TYPE_CHECKING:
     from medmost.mapping.compiler import KindMapping
@@ -53,8 +54,11 @@ def _one(config: Path | None, kind: str) -> KindMapping:
 
 
 @app.command("check")
-def check(config: Config = None) -> None:
-    """Прочитать и проверить таблицы, с накладкой из папки настроек: все ошибки сразу."""
+def check(config: Config = None, json: Json = False) -> None:
+    """Проверить сопоставления полей и их переопределения в каталоге конфигурации.
+
+    Выводятся все ошибки. Код возврата 2, если они есть.
+    """
     from medmost.config.system_files import kind_folders, systems_in, use_titles, validate_definitions
     from medmost.mapping import mapping_hash
     from medmost.mapping.crosswalk import load_crosswalks
@@ -74,25 +78,29 @@ def check(config: Config = None) -> None:
         print_error(error)
     if errors:
         raise typer.Exit(2)
-    for mapping in mappings.values():
-        _tell_unfilled(mapping)
-        _warn_if_undeclared(mapping)
-    for table in load_crosswalks(kind_folders(folder, systems).own).values():
-        if sheets := ", ".join(table.skipped_sheets):
-            print_localized(
-                f"{table.file}: пропущены листы: {sheets}", f"{table.file}: skipped sheets: {sheets}"
-            )
+    warnings = [
+        text for mapping in mappings.values() for text in (*_unfilled_fields(mapping), *_undeclared(mapping))
+    ]
+    warnings += [
+        f"{table.file}: {localized('пропущены листы', 'skipped sheets')}: {sheets}"
+        for table in load_crosswalks(kind_folders(folder, systems).own).values()
+        if (sheets := ", ".join(table.skipped_sheets))
+    ]
     version = mapping_hash(mappings)[:12]
+    if json:
+        finish((0, {"kinds": list(mappings), "version": version, "warnings": warnings}), json)
+    for warning in warnings:
+        out.print(warning)
     print_localized(
         f"Типов данных {len(mappings)}, версия {version}", f"{len(mappings)} kinds, version {version}"
     )
 
 
-def _warn_if_undeclared(mapping: KindMapping) -> None:
+def _undeclared(mapping: KindMapping) -> Iterator[str]:
     from medmost.mapping.clinical_parts import is_declared
 
     if not is_declared(mapping.rule):
-        print_localized(
+        yield localized(
             f"Предупреждение: в типе данных {mapping.rule.kind} не указано clinical_parts, поэтому "
             "незнакомые элементы записей пропускаются без проверки",
             f"Warning: {mapping.rule.kind} does not declare clinical_parts, so unknown members of its "
@@ -100,15 +108,15 @@ def _warn_if_undeclared(mapping: KindMapping) -> None:
         )
 
 
-def _tell_unfilled(mapping: KindMapping) -> None:
-    """Warn if a system will reject new records because the other system does not have a required field."""
+def _unfilled_fields(mapping: KindMapping) -> Iterator[str]:
+    """Yield a warning for each system that requires a field that the other system does not have."""
     from medmost.features.mappings.missing_required import unfilled
     from medmost.systems.error_mapping import title_en, title_ru
 
     for side in BOTH:
         if fields := unfilled(mapping, side):
             ru, en = (", ".join(field.title.in_lang(lang) for field in fields) for lang in ("ru", "en"))
-            print_localized(
+            yield localized(
                 f"{mapping.rule.kind}: {title_ru(side)} не примет новых записей: обязательные поля заполнить "
                 f"нечем ({ru}). Задайте им значения (constants) или укажите creates: [{side.other}]",
                 f"{mapping.rule.kind}: {title_en(side)} will refuse new records: nothing fills fields that "
@@ -118,13 +126,16 @@ def _tell_unfilled(mapping: KindMapping) -> None:
 
 @app.command("try")
 def try_(
-    kind: str,
-    file: Path,
-    side: Annotated[Side, typer.Option("--from", help="чья это запись")],
+    kind: KindArgument,
+    file: Annotated[Path, typer.Argument(help="файл с записью в формате JSON")],
+    side: Annotated[Side, typer.Option("--from", help="система-источник записи")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Поле за полем: запись → общий вид → запись другой системы и обратно; все ошибки сразу."""
+    """Преобразовать запись в формат другой системы и обратно.
+
+    Выводятся все ошибки. Код возврата 1, если они есть.
+    """
     from medmost.features.mappings.preview_cli import show_trial
     from medmost.mapping.preview import trial_answer, try_record
 
@@ -163,8 +174,12 @@ def _record(file: Path) -> tuple[Any, str]:
 
 
 @app.command("docs")
-def docs(folder: Path, config: Config = None) -> None:
-    """Таблицы полей: Markdown, HTML и XLSX, по-русски и по-английски."""
+def docs(
+    folder: Annotated[Path, typer.Argument(help="каталог для файлов")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Сохранить описание сопоставлений в Markdown, HTML и XLSX на русском и английском."""
     from medmost.features.mappings.table_files import html, write_xlsx
     from medmost.features.mappings.tables import markdown
 
@@ -174,13 +189,13 @@ def docs(folder: Path, config: Config = None) -> None:
         (folder / f"mapping.{language}.md").write_text(markdown(mappings, language), encoding="utf-8")
         (folder / f"mapping.{language}.html").write_text(html(mappings, language), encoding="utf-8")
         write_xlsx(folder / f"mapping.{language}.xlsx", mappings, language)
-    for name in sorted(file.name for file in folder.glob("mapping.*")):
-        out.print(str(folder / name))
+    files = sorted(map(str, folder.glob("mapping.*")))
+    finish((0, {"files": files}), json, lambda _: out.print("\n".join(files)))
 
 
 @app.command("schema")
-def schema() -> None:
-    """JSON Schema файла типа данных, для редактора."""
+def schema(_json: AlwaysJson = False) -> None:
+    """Вывести JSON Schema файлов сопоставления для редактора."""
     import orjson
 
     from medmost.features.mappings.reference import json_schema
@@ -190,12 +205,15 @@ def schema() -> None:
 
 @app.command("diff")
 def diff(
-    folder: Annotated[Path | None, typer.Argument(metavar="DIR")] = None,
+    folder: Annotated[
+        Path | None, typer.Argument(metavar="DIR", help="каталог с сопоставлениями для сравнения")
+    ] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Чем таблицы папки отличаются от действующих и у скольких пар что изменится;
-    без папки — что ждёт решения.
+    """Сравнить сопоставления полей с действующими и подсчитать затронутые записи.
+
+    Без каталога показываются изменения, ожидающие утверждения. Код возврата 1, если есть различия.
     """
     from medmost.features.mappings.diff_cli import show_difference
 
@@ -205,16 +223,23 @@ def diff(
 
 @app.command("apply")
 def apply(
-    kind: Annotated[str | None, typer.Argument()] = None, config: Config = None, json: Json = False
+    kind: Annotated[str | None, typer.Argument(help="тип данных (по умолчанию все)")] = None,
+    config: Config = None,
+    json: Json = False,
 ) -> None:
-    """Согласиться с изменённой таблицей (одного типа данных или всех): задержанное отправляется."""
+    """Утвердить изменённое сопоставление полей и отправить задержанные изменения."""
     act(config, ApplyMappings(kind=kind), json)
 
 
 @app.command("crosswalk")
-def crosswalk(name: str, config: Config = None, json: Json = False) -> None:
-    """Таблица кодов: её строки, поля, где она работает, и встреченные коды,
-    которых в ней нет. 1 — такие есть.
+def crosswalk(
+    name: Annotated[str, typer.Argument(help="имя таблицы соответствия кодов")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Показать таблицу соответствия кодов и поля, в которых она используется.
+
+    Код возврата 1, если получены коды, которых нет в таблице.
     """
     from medmost.features.mappings.diff_cli import show_crosswalk
     from medmost.mapping.crosswalk import load_crosswalks
@@ -245,14 +270,17 @@ def crosswalk(name: str, config: Config = None, json: Json = False) -> None:
 @app.command("drift")
 def drift(
     patch: Annotated[
-        Path | None, typer.Option("--patch", help="записать предложенные накладки в эту папку")
+        Path | None, typer.Option("--patch", help="сохранить предлагаемые переопределения в этот каталог")
     ] = None,
-    end: Annotated[list[int] | None, typer.Option("--end", help="находка с этим номером позади")] = None,
+    end: Annotated[
+        list[int] | None, typer.Option("--end", help="закрыть изменение формата с этим ID")
+    ] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Что изменилось в форме записей у систем, какие поля задержаны,
-    какие коды незнакомы. 1 — есть задержанные.
+    """Показать изменения формата записей, задержанные поля и неизвестные коды.
+
+    Код возврата 1, если есть задержанные поля.
     """
     from medmost.features.mappings.diff_cli import show_drift
 
@@ -283,24 +311,28 @@ def _write_patches(folder: Path, patches: dict[str, str]) -> list[str]:
 
 @app.command("show")
 def show(
-    kind: str,
-    python: Annotated[bool, typer.Option("--python", help="исходный текст обоих направлений")] = False,
+    kind: KindArgument,
+    python: Annotated[
+        bool, typer.Option("--python", help="вывести скомпилированный код для обоих направлений")
+    ] = False,
     yaml: Annotated[
-        bool, typer.Option("--yaml", help="файл типа данных: начало своего файла в kinds/")
+        bool,
+        typer.Option("--yaml", help="вывести файл сопоставления как основу для собственного файла в kinds/"),
     ] = False,
     config: Config = None,
+    json: Json = False,
 ) -> None:
-    """Один тип данных: таблица, файл или собранный из него код."""
+    """Вывести сопоставление полей в виде таблицы, файла или скомпилированного кода."""
     from medmost.features.mappings.tables import markdown
     from medmost.mapping.load import OURS, kind_files
 
     mapping = _one(config, kind)
     if yaml:
         files = (*kind_files(OURS), *kind_files(config_folder(config) / "kinds"))
-        out.print(next(file for file in files if file.stem == kind).read_text(encoding="utf-8").rstrip())
+        source = next(file for file in files if file.stem == kind)
+        format_name, text = "yaml", source.read_text(encoding="utf-8").rstrip()
     elif python:
-        for side in Side:
-            out.print(f"# {side.value}")
-            out.print(mapping.source(side))
+        format_name, text = "python", "\n".join(f"# {side.value}\n{mapping.source(side)}" for side in Side)
     else:
-        out.print(markdown({kind: mapping}, lang()))
+        format_name, text = "markdown", markdown({kind: mapping}, lang())
+    finish((0, {"kind": kind, "format": format_name, "text": text}), json, lambda _: out.print(text))

@@ -18,21 +18,25 @@ app = typer.Typer()
 
 @app.command("test")
 def send_test(config: Config = None, json: Json = False) -> None:
-    """Отправить проверочное уведомление всем. 0 — принято всюду, 1 — не всюду или некому."""
+    """Отправить тестовое уведомление всем получателям.
+
+    Код возврата 1, если доставка не удалась или получатели не настроены.
+    """
     ask(config, SendTestNotices(), json, print_test_results)
 
 
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
-    """О чём отправлены уведомления и что не кончилось.
-    0 — ничего или всё подтверждено, 1 — ждёт подтверждения.
+    """Показать открытые инциденты.
+
+    Код возврата 1, если есть неподтверждённые.
     """
     ask(config, ListTroubles(), json, print_incidents_plain, at_terminal=print_incidents)
 
 
 @app.command("ack")
 def ack(config: Config = None, json: Json = False) -> None:
-    """Подтвердить: происшествиями занимаются, второму дежурному не звонить."""
+    """Подтвердить открытые инциденты и остановить эскалацию."""
     act(config, AcknowledgeTroubles(), json)
 
 

@@ -127,7 +127,7 @@ def _summary_table(cards: list[dict[str, Any]]) -> Table:
     return pair_table
 
 
-pairs_app = typer.Typer(no_args_is_help=True, help="Пары записей двух систем")
+pairs_app = typer.Typer(no_args_is_help=True, help="Просмотр записей и снятие блокировок")
 
 
 @pairs_app.command("show")
@@ -135,15 +135,19 @@ def pairs_show(
     kind: Annotated[
         str,
         typer.Argument(
-            metavar="NUMBER", help="номер полиса, записи в любой из систем или из списка; либо тип данных"
+            metavar="NUMBER", help="номер полиса, ID записи в любой из систем, ID пары или тип данных"
         ),
     ],
-    key: Annotated[str | None, typer.Argument(help="после типа данных: части ключа через |")] = None,
+    key: Annotated[
+        str | None, typer.Argument(help="после типа данных: части ключа, разделённые символом |")
+    ] = None,
     config: Config = None,
     json: Json = False,
-    values: Annotated[bool, typer.Option("--values", help="показать значения (личные данные!)")] = False,
+    values: Annotated[
+        bool, typer.Option("--values", help="показать значения (персональные данные!)")
+    ] = False,
 ) -> None:
-    """Обе стороны сейчас и при согласии, что было бы сделано и почему, история записи."""
+    """Показать запись в обеих системах, запланированное действие и историю."""
     request = ShowPairs(kind=kind, key=key or "", values=values, titles=not json and sys.stdout.isatty())
     ask(config, request, json, at_terminal=print_pair)
 
@@ -156,23 +160,29 @@ def pairs_list(
     state: Annotated[
         str | None, typer.Option(help="ambiguous, quarantined, refused, invalid, foreign …")
     ] = None,
-    limit: Annotated[int, typer.Option(help="не больше стольких")] = 200,
+    limit: Annotated[int, typer.Option(help="максимальное число строк")] = 200,
     clinic: Clinic = None,
 ) -> None:
-    """Записи, которые требуют решения: дубли, карантин, отказы, непрочитанные. Код 1, если есть."""
+    """Показать записи, которые требуют проверки: дубли, карантин, отказы и ошибки в данных.
+
+    Код возврата 1, если они есть.
+    """
     request = ListPairs(kind=kind, state=state, limit=limit, clinic=clinic)
     ask(config, request, json, at_terminal=print_review_list)
 
 
 @pairs_app.command("release")
 def pairs_release(
-    kind: Annotated[str | None, typer.Argument()] = None,
-    key: Annotated[str | None, typer.Argument(help="части ключа через |")] = None,
+    kind: Annotated[str | None, typer.Argument(help="тип данных, например policy")] = None,
+    key: Annotated[str | None, typer.Argument(help="части ключа, разделённые символом |")] = None,
     config: Config = None,
     json: Json = False,
-    pair: Annotated[int | None, typer.Option("--pair", help="номер пары из medmost pairs list")] = None,
+    pair: Annotated[int | None, typer.Option("--pair", help="ID пары из medmost pairs list")] = None,
 ) -> None:
-    """Снять задержку с записи (дубль, другой пациент), когда причина устранена."""
+    """Снять блокировку с записи (дубль или другой пациент) после устранения причины.
+
+    Код возврата 1, если запись по-прежнему требует проверки.
+    """
     if pair is None and (kind is None or key is None):
         raise typer.BadParameter(
             localized("нужны ТИП и КЛЮЧ или --pair", "KIND and KEY, or --pair, are needed")

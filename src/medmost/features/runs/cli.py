@@ -22,33 +22,33 @@ RunTypeArgument = Annotated[str, typer.Argument(help="audit, plan или migrati
 def list_(
     what: RunTypeArgument = "audit",
     config: Config = None,
-    limit: Annotated[int, typer.Option(help="не больше стольких")] = 20,
+    limit: Annotated[int, typer.Option(help="максимальное число строк")] = 20,
     json: Json = False,
 ) -> None:
-    """Последние прогоны, новые сверху."""
+    """Показать последние запуски, начиная с новых."""
     ask(config, ListRuns(what=what, limit=limit), json, _print_runs_plain, at_terminal=print_runs)
 
 
 @app.command("show")
 def show(
     what: RunTypeArgument,
-    id_: Annotated[int, typer.Argument(metavar="ID")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из runs list")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Один прогон с его отчётом."""
+    """Показать запуск и его отчёт."""
     ask(config, ShowRun(what=what, id=id_), json)
 
 
 @app.command("sign")
 def sign(
     what: RunTypeArgument,
-    id_: Annotated[int, typer.Argument(metavar="ID")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из runs list")],
     config: Config = None,
     json: Json = False,
-    by: Annotated[str, typer.Option("--by", help="кто принимает: имя и должность")] = "",
+    by: Annotated[str, typer.Option("--by", help="ФИО и должность утверждающего")] = "",
 ) -> None:
-    """Принять итог: подпись и отпечаток отчёта остаются в журнале."""
+    """Утвердить результат запуска. Подпись и хеш отчёта сохраняются в журнале аудита."""
     act(config, SignRun(what=what, id=id_, by=by), json)
 
 

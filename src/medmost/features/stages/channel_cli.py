@@ -6,14 +6,12 @@ import typer
 
 from medmost.features.stages.schemas import ForgetChannel
 from medmost.terminal.execute import act
-from medmost.terminal.options import Config, Json
+from medmost.terminal.options import Config, Json, KindArgument
 
 app = typer.Typer()
 
 
 @app.command("forget")
-def channel_forget(kind: str, config: Config = None, json: Json = False) -> None:
-    """Забыть, что записи остановленного типа данных были на Госуслугах:
-    после этого у него может быть другой канал.
-    """
+def channel_forget(kind: KindArgument, config: Config = None, json: Json = False) -> None:
+    """Сбросить связи остановленного типа данных с записями Госуслуг, чтобы сменить его канал."""
     act(config, ForgetChannel(kind=kind), json)

@@ -12,7 +12,7 @@ from rich.text import Text
 from medmost.features.stages.schemas import ApproveStage, SetStage, ShowGates, ShowStages
 from medmost.terminal.execute import ask
 from medmost.terminal.formatting import display_name, stage, table, terminal_name, translations
-from medmost.terminal.options import Config, Json
+from medmost.terminal.options import Config, Json, KindArgument
 from medmost.terminal.output import lang, localized, out, print_localized
 
 app = typer.Typer()
@@ -23,27 +23,37 @@ gate_app = typer.Typer()
 
 @app.command("show")
 def stage_show(config: Config = None, json: Json = False) -> None:
-    """Этап каждого типа данных и предложения, которые ждут второго человека."""
+    """Показать этапы типов данных и переходы, ожидающие утверждения."""
     ask(config, ShowStages(), json, at_terminal=print_stages)
 
 
 @app.command("set")
-def stage_set(kind: str, stage: str, config: Config = None, json: Json = False) -> None:
-    """Сменить этап. Если тип данных станет писать больше, это предложение: его открывает другой человек."""
+def stage_set(
+    kind: KindArgument,
+    stage: Annotated[str, typer.Argument(help="новый этап, например shadow или full")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Сменить этап. Переход, расширяющий запись, должен утвердить другой пользователь."""
     ask(config, SetStage(kind=kind, stage=stage), json)
 
 
 @app.command("approve")
-def stage_approve(kind: str, config: Config = None, json: Json = False) -> None:
-    """Открыть этап, который предложил другой человек."""
+def stage_approve(kind: KindArgument, config: Config = None, json: Json = False) -> None:
+    """Утвердить смену этапа, предложенную другим пользователем."""
     ask(config, ApproveStage(kind=kind), json)
 
 
 @gate_app.command("show")
 def gate_show(
-    kind: Annotated[str | None, typer.Argument()] = None, config: Config = None, json: Json = False
+    kind: Annotated[str | None, typer.Argument(help="тип данных (по умолчанию все)")] = None,
+    config: Config = None,
+    json: Json = False,
 ) -> None:
-    """Каждое условие с порогом и нынешним значением, и сколько осталось. Код 1: переход пока невозможен."""
+    """Показать критерии перехода, их пороги и текущие значения.
+
+    Код возврата 1, если выполнены не все критерии.
+    """
     ask(config, ShowGates(kind=kind), json, print_gates)
 
 

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import closing
-from typing import TYPE_CHECKING, Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
 import typer
 from rich.table import Table
 
 from medmost.domain.errors import Fatal
 from medmost.terminal.config import load_command_config
-from medmost.terminal.options import Config
-from medmost.terminal.output import localized, out, print_localized
+from medmost.terminal.execute import finish
+from medmost.terminal.options import Config, Json
+from medmost.terminal.output import err, localized, out, print_localized
 
 if TYPE_CHECKING:
     from medmost.config import Config as Settings
@@ -47,9 +48,15 @@ app = typer.Typer()
 
 
 @app.command("move")
-def move(to: str, config: Config = None) -> None:
-    """Перенести состояние из файла SQLite в пустую базу PostgreSQL."""
+def move(
+    to: Annotated[str, typer.Argument(help="адрес вида postgresql://USER@HOST/DATABASE")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Перенести данные из SQLite в пустую базу PostgreSQL."""
     moved = _move(load_command_config(config), to)
+    if json:
+        finish((0, {"rows": moved}), json)
     print_localized(
         f"Перенесено строк: {moved}. Впишите адрес в state.url", f"{moved} rows moved; now set state.url"
     )
@@ -76,18 +83,20 @@ def _move(config: Settings, to: str) -> int:
     lock = StateLock(config.state.path)
     lock.take()
     try:
-        moved = moving(config.state.path, to, config.state.password or None, out.print)
+        moved = moving(config.state.path, to, config.state.password or None, err.print)
     finally:
         lock.release()
     return sum(moved.values())
 
 
 @app.command("restored")
-def restored(config: Config = None) -> None:
-    """После pg_restore: первый проход сравнит всё заново, прежние номера пар не повторятся."""
+def restored(config: Config = None, json: Json = False) -> None:
+    """Подготовить базу после pg_restore: заново сравнить все записи и исключить повтор ID пар."""
     import asyncio
 
     asyncio.run(_restored(load_command_config(config)))
+    if json:
+        finish((0, {"ready": True}), json)
     print_localized("Готово: запускайте medmost run", "done: start medmost run")
 
 
@@ -106,10 +115,8 @@ async def _restored(config: Settings) -> None:
 
 
 @app.command("size")
-def size(
-    as_json: Annotated[bool, typer.Option("--json", help="как JSON")] = False, config: Config = None
-) -> None:
-    """Сколько места занимает состояние, по таблицам: с этого решают, сколько хранить (keep.*)."""
+def size(json: Json = False, config: Config = None) -> None:
+    """Показать размер таблиц базы данных, чтобы выбрать сроки хранения (keep.*)."""
     import asyncio
 
     import msgspec
@@ -117,7 +124,7 @@ def size(
     from medmost.store.sizes import sizes
 
     found = asyncio.run(_look(load_command_config(config), sizes))
-    if as_json:
+    if json:
         out.print_json(msgspec.json.encode(found).decode())
         return
     table = Table("", localized("строк", "rows"), localized("МБ", "MB"), box=None)
@@ -127,12 +134,8 @@ def size(
 
 
 @app.command("retention")
-def retention(
-    as_json: Annotated[bool, typer.Option("--json", help="как JSON")] = False, config: Config = None
-) -> None:
-    """Что сколько хранится, сколько занимает и что удалится при ближайшей уборке.
-    Сама команда ничего не удаляет.
-    """
+def retention(json: Json = False, config: Config = None) -> None:
+    """Показать сроки хранения, объём данных и что удалит ближайшая очистка. Команда ничего не удаляет."""
     import asyncio
     import time
     from functools import partial
@@ -145,7 +148,7 @@ def retention(
     found = asyncio.run(
         _look(settings, partial(review, days=msgspec.to_builtins(settings.keep), now=time.time()))
     )
-    if as_json:
+    if json:
         out.print_json(msgspec.json.encode(found).decode())
         return
     headers = (
@@ -182,10 +185,16 @@ async def _look(config: Settings, look: Callable[[Transaction], T]) -> T:
         return look(file)
 
 
-def print_restored(result: Restored) -> None:
-    kept = result.kept or localized("не было", "there was none")
+def restore_summary(result: Restored) -> dict[str, Any]:
+    """Return the path of the previous database and the number of consent withdrawals copied from it."""
+    return {"previous_database": str(result.kept) if result.kept else None, "withdrawals": result.revoked}
+
+
+def print_restored(result: dict[str, Any]) -> None:
+    withdrawals = result["withdrawals"]
+    kept = result["previous_database"] or localized("не было", "there was none")
     print_localized(f"Восстановлено. Прежняя база: {kept}", f"Restored. The former state: {kept}")
-    if result.revoked is None:
+    if withdrawals is None:
         print_localized(
             "Прежняя база не читается. До запуска отзовите согласия, отозванные после копии: "
             "medmost link list, medmost link revoke",
@@ -193,8 +202,6 @@ def print_restored(result: Restored) -> None:
             "end the links that were ended since the backup: "
             "medmost link list, medmost link revoke",
         )
-    elif result.revoked:
-        print_localized(
-            f"Перенесено отзывов согласия: {result.revoked}", f"Withdrawals kept: {result.revoked}"
-        )
+    elif withdrawals:
+        print_localized(f"Перенесено отзывов согласия: {withdrawals}", f"Withdrawals kept: {withdrawals}")
     print_localized("Дальше: medmost sync, затем medmost audit", "Next: medmost sync, then medmost audit")

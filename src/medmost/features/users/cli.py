@@ -17,65 +17,69 @@ from medmost.terminal.output import err, localized, out, print_localized
 app = typer.Typer()
 
 
+NameArgument = Annotated[str, typer.Argument(help="имя пользователя")]
 SnilsOption = Annotated[str, typer.Option("--snils", help="СНИЛС врача: он видит только свои документы")]
 RoleOption = Annotated[str | None, typer.Option("--role", help=", ".join(Role))]
 
 
 @app.command("add")
 def add(
-    name: str,
+    name: NameArgument,
     role: RoleOption = None,
     config: Config = None,
     json: Json = False,
     organization: Annotated[
-        str, typer.Option("--organization", help="OID: регистратор видит только её записи")
+        str, typer.Option("--organization", help="OID организации, записи которой видит регистратор")
     ] = "",
     snils: SnilsOption = "",
 ) -> None:
-    """Новый пользователь; пароль спрашивается, а без терминала читается из первой строки ввода."""
+    """Создать пользователя.
+
+    Пароль запрашивается в терминале или читается из первой строки стандартного ввода.
+    """
     role = role or _prompt_role(name)
     request = AddUser(name=name, role=role, password=_read_password(), organization=organization, snils=snils)
     act(config, request, json)
 
 
 @app.command("passwd")
-def passwd(name: str, config: Config = None, json: Json = False) -> None:
-    """Другой пароль; все сеансы пользователя завершаются."""
+def passwd(name: NameArgument, config: Config = None, json: Json = False) -> None:
+    """Сменить пароль и завершить сеансы пользователя."""
     act(config, SetPassword(name=name, password=_read_password()), json)
 
 
 @app.command("forget-code")
-def forget_code(name: str, config: Config = None, json: Json = False) -> None:
-    """Входить без кода из приложения: телефон потерян; все сеансы пользователя завершаются."""
+def forget_code(name: NameArgument, config: Config = None, json: Json = False) -> None:
+    """Сбросить второй фактор (например, при потере телефона) и завершить сеансы пользователя."""
     act(config, ForgetCode(name=name), json)
 
 
 @app.command("role")
 def role_(
-    name: str,
-    role: Annotated[str, typer.Argument()],
+    name: NameArgument,
+    role: Annotated[str, typer.Argument(help="новая роль, например operator")],
     config: Config = None,
     json: Json = False,
     snils: SnilsOption = "",
 ) -> None:
-    """Другая роль: действует со следующего запроса."""
+    """Изменить роль пользователя. Она действует со следующего запроса."""
     act(config, SetRole(name=name, role=role, snils=snils), json)
 
 
 @app.command("disable")
 def disable(
-    name: str,
+    name: NameArgument,
     config: Config = None,
     json: Json = False,
-    enable: Annotated[bool, typer.Option("--enable", help="включить снова")] = False,
+    enable: Annotated[bool, typer.Option("--enable", help="разблокировать учётную запись")] = False,
 ) -> None:
-    """Больше не впускать."""
+    """Заблокировать учётную запись."""
     act(config, DisableUser(name=name, enable=enable), json)
 
 
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
-    """Кто может войти и с какой ролью."""
+    """Показать пользователей и их роли."""
     ask(config, ListUsers(), json, _print_plain, at_terminal=print_users)
 
 

@@ -24,13 +24,15 @@ MAX_BATCH_CELLS = 400_000
 
 @app.command("load")
 def load(
-    paths: Annotated[list[Path], typer.Argument(metavar="PATH…", help="файлы или папки")],
+    paths: Annotated[list[Path], typer.Argument(metavar="PATH…", help="файлы или каталоги")],
     config: Config = None,
-    older: Annotated[bool, typer.Option("--older", help="вернуться и к более старой версии")] = False,
+    older: Annotated[bool, typer.Option("--older", help="разрешить загрузку более старой версии")] = False,
     json: Json = False,
 ) -> None:
-    """Загрузить справочники: JSON справочной системы
-    (passport и data) или CSV с index.json. 1 — версия старее.
+    """Загрузить справочники из файлов.
+
+    Форматы: JSON портала НСИ (passport и data) или CSV с index.json. Код возврата 1, если пропущена
+    устаревшая версия.
     """
     from medmost.features.documents.dictionaries.readers import read_dictionaries
 
@@ -45,7 +47,10 @@ def load(
 
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
-    """Загруженные справочники, их версии, и чего не хватает шаблонам документов. 1 — не хватает."""
+    """Показать загруженные справочники и их версии.
+
+    Код возврата 1, если шаблонам документов не хватает справочников.
+    """
     ask(config, ListDictionaries(), json, show)
 
 

@@ -24,17 +24,21 @@ from medmost.terminal.output import lang, localized, out, print_localized
 def migrate(
     config: Config = None,
     kind: Kind = None,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="только план: никуда ничего не пишется")] = False,
-    resume: Annotated[bool, typer.Option("--resume", help="продолжить прерванное")] = False,  # noqa: ARG001  # resuming is automatic
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="показать план, ничего не записывая")] = False,
+    resume: Annotated[bool, typer.Option("--resume", help="возобновить прерванную миграцию")] = False,  # noqa: ARG001  # resuming is automatic
     report: Annotated[
-        Path | None, typer.Option("--report", help="план в файл .html, .xlsx или .json")
+        Path | None, typer.Option("--report", help="сохранить план в файл .html, .xlsx или .json")
     ] = None,
     per_minute: Annotated[
-        int | None, typer.Option("--per-minute", min=1, help="не больше вызовов в минуту")
+        int | None, typer.Option("--per-minute", min=1, help="максимальное число запросов в минуту")
     ] = None,
     json: Json = False,
 ) -> None:
-    """Прочитать обе стороны целиком, сопоставить и выровнять. Прерванное продолжается само."""
+    """Выполнить начальную синхронизацию всех записей.
+
+    Прерванная миграция возобновляется автоматически. Код возврата 1, если остались расхождения или
+    возникли ошибки.
+    """
     if report is not None and not dry_run:
         raise typer.BadParameter(localized("--report — для плана, --dry-run", "--report requires --dry-run"))
     if per_minute is not None:  # applies to this process only; a running server uses its own settings
@@ -49,14 +53,20 @@ def migrate(
 def audit(
     config: Config = None,
     kind: Kind = None,
-    repair: Annotated[bool, typer.Option("--repair", help="поправить найденное")] = False,
-    report: Annotated[Path | None, typer.Option("--report", help="файл .html, .xlsx или .json")] = None,
+    repair: Annotated[bool, typer.Option("--repair", help="исправить найденные расхождения")] = False,
+    report: Annotated[
+        Path | None, typer.Option("--report", help="сохранить отчёт в файл .html, .xlsx или .json")
+    ] = None,
     period: Annotated[
-        int | None, typer.Option("--period", help="итоги сверок за столько дней и за столько же до них")
+        int | None,
+        typer.Option("--period", help="сравнить итоги сверок за указанное число дней с предыдущим периодом"),
     ] = None,
     json: Json = False,
 ) -> None:
-    """Сверить обе системы заново, по ключу и полю. 0 — сходится, 1 — нет."""
+    """Сверить данные в обеих системах по ключам и полям.
+
+    Код возврата 1, если найдены новые расхождения или --repair исправил не все.
+    """
     target = str(report.resolve()) if report else None
     if period is not None:
         ask(

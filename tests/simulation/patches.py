@@ -59,7 +59,7 @@ MISTAKES: tuple[Mistake, ...] = (
             sure=("rare field renamed",)),
     # ------------------------------------------------------------ deliver
     Mistake("deliver", "no look before a second create", "sync/outbound/send.py",
-            "    existing = await _find_existing(request, system, classify)\n    if existing is not None:\n        return existing\n    if request.only_look",
+            "    existing = await _find_existing(request, system, classify) if request.search_first else None\n    if existing is not None:\n        return existing\n    if request.only_look",
             "    existing = None\n    if request.only_look",
             sure=("doubles", *3 * ("notice lost",), *5 * ("no connection",), *20 * ("entered twice",))),
     Mistake("deliver", "any record with the key is adopted", "sync/outbound/deliver.py",

@@ -166,6 +166,8 @@ class SideState(msgspec.Struct, kw_only=True, rename={"packed_doc": "doc"}):
     makes_way: bool = False
     # Fields that an operator decided to leave empty on this side.
     left_empty: tuple[str, ...] = ()
+    # True if a create may have reached this side's system, even if `sent` has since been discarded.
+    create_sent: bool = False
 
     @property
     def modified_ms(self) -> int | None:

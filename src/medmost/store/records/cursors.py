@@ -77,7 +77,7 @@ def start_cycle(tx: Transaction, system: str, kind: str, at: float) -> None:
     arrive in parts that each stay below the limit. After `RESUME_WINDOW_SECONDS` seconds, it counts as a new
     cycle.
     """
-    rewind_query = "UPDATE cursor SET again = 0, position = NULL WHERE system = ? AND kind = ? AND again = 1"
+    rewind_query = "UPDATE cursor SET again = 2, position = NULL WHERE system = ? AND kind = ? AND again = 1"
     tx.execute(rewind_query, (system, kind))
     query = "SELECT started_at, finished_at FROM cursor WHERE system = ? AND kind = ?"
     started_at, finished_at = tx.execute(query, (system, kind)).fetchone() or (None, None)
@@ -99,8 +99,18 @@ def finish_cycle(tx: Transaction, system: str, kind: str, at: float) -> bool:
     """Record the end of a polling cycle. Return True if no earlier cycle of this list has completed."""
     query = "SELECT finished_at FROM cursor WHERE system = ? AND kind = ?"
     is_first = (tx.execute(query, (system, kind)).fetchone() or (None,))[0] is None
-    tx.execute("UPDATE cursor SET finished_at = ? WHERE system = ? AND kind = ?", (at, system, kind))
+    tx.execute(
+        "UPDATE cursor SET finished_at = ?, again = CASE WHEN again = 1 THEN 1 ELSE 0 END "
+        "WHERE system = ? AND kind = ?",
+        (at, system, kind),
+    )
     return is_first
+
+
+def kinds_read_since(tx: Transaction, system: str, since: float) -> set[str]:
+    """Return the kinds whose list was read to its end after `since` and is not being read from scratch."""
+    query = "SELECT kind FROM cursor WHERE system = ? AND again = 0 AND started_at >= ? AND finished_at >= ?"
+    return {kind for (kind,) in tx.execute(query, (system, since, since))}
 
 
 def cycle_started_at(tx: Transaction, system: str, kind: str) -> float:

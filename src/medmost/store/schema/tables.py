@@ -180,7 +180,8 @@ cursor = Table(
     Column("deletes", INT64, nullable=False, default=0),
     Column("changes", INT64, nullable=False, default=0),  # changes to previously synchronized pairs
     Column("older", INT64, nullable=False, default=0),  # versions older than the stored version
-    Column("again", INT64, nullable=False, server_default="0"),  # 1: the next cycle starts from scratch
+    # 1: the next cycle starts from scratch. 2: that cycle has started and has not finished yet.
+    Column("again", INT64, nullable=False, server_default="0"),
     PrimaryKeyConstraint("system", "kind"),
 )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from medmost.domain.pairing import reset_side
-from medmost.domain.record import SideState
+from medmost.domain.record import Side, SideState
 from medmost.domain.restores import compare_times, rewind_side
 from medmost.domain.states import PairState, Presence
 from medmost.store import settings
@@ -18,6 +18,11 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 RESTORED: Final = "MM-BRAKE-VERSIONS"
 RESCAN_INTERVAL_SECONDS: Final = 24 * 3600.0
+
+
+def rescan_setting(side: Side) -> str:
+    """Return the name of the setting that stores when a restore of this system last caused a full read."""
+    return f"rescanned_at.{side.value}"
 
 
 def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing: bool = False) -> None:
@@ -128,7 +133,7 @@ def _report(work: UnitOfWork, record: MappedObservation) -> None:
     side, kind = record.observation.side, record.observation.kind
     work.count_for_brakes(side, kind, older=True)
     work.note("incident", f"{RESTORED} {side.value}")
-    name = f"rescanned_at.{side.value}"
+    name = rescan_setting(side)
     if not 0 <= work.now - float(settings.setting(work.tx, name) or 0) < RESCAN_INTERVAL_SECONDS:
         settings.set_setting(work.tx, name, str(work.now))
         cursors.rewind_system(work.tx, side.value)

@@ -13,7 +13,8 @@ cannot confirm the write (rule: one-request-at-a-time).
 
 Writes are idempotent (`send`). Every write has an idempotency key. Updates and deletes are conditional on the
 expected version of the record. A create includes an origin ID that identifies its pair, and it is preceded by
-a search for the natural key so that an existing record is matched instead of duplicated.
+a search for the natural key so that an existing record is matched instead of duplicated. The search is
+skipped if the database proves that no such record exists (`create_search`).
 
 A write that gets no response may still have been applied, so the next attempt starts with a read-back
 (rule: look-before-repeat). For a create, the worker searches by origin ID and by natural key, and resends the

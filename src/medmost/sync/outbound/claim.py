@@ -36,6 +36,7 @@ from medmost.sync.guards.held_fields import must_wait, omitted_values
 from medmost.sync.guards.held_releases import tasks
 from medmost.sync.guards.patient import is_for_this_patient, quarantine
 from medmost.sync.guards.ping_pong import detect_ping_pong
+from medmost.sync.outbound.create_search import CreateSearch
 from medmost.sync.outbound.send import Request
 from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.context import Context
@@ -143,10 +144,11 @@ def claim(
     rows = _postpone_kinds(work, rows, unmerged_kinds)
     if wire is not None:
         rows = _apply_patient_limits(work, rows, wire)
+    search = CreateSearch(work, side, [work.rows[row.pair] for row in rows])
     requests = [
         request
         for row in rows
-        if (request := _prepare_request(work, row, side, open_kinds, polled_kinds)) is not None
+        if (request := _prepare_request(work, row, side, open_kinds, polled_kinds, search)) is not None
     ]
     set_correlation(work, [(request.pair, request.correlation) for request in requests])
     work.commit(side=side.value, claimed=len(requests))
@@ -265,7 +267,12 @@ def _apply_patient_limits(work: UnitOfWork, rows: list[Delivery], slots: SlotsSn
 
 
 def _prepare_request(
-    work: UnitOfWork, claimed: Delivery, side: Side, stages: Mapped[str, Stage], polled_kinds: Container[str]
+    work: UnitOfWork,
+    claimed: Delivery,
+    side: Side,
+    stages: Mapped[str, Stage],
+    polled_kinds: Container[str],
+    search: CreateSearch,
 ) -> Request | None:
     """Build the request for a claimed delivery, or return None if there is nothing to send now.
 
@@ -303,7 +310,11 @@ def _prepare_request(
     if merged.writes[side].op == "create" and kind.name not in polled_kinds:
         _postpone(work, claimed, FIRST_POLL_RECHECK_SECONDS, WaitReason.FIRST_READING)
         return None
-    return _prepare_write(work, row, claimed, side, merged)
+    is_safe_create = merged.writes[side].op == "create" and not search.is_needed(row)
+    request = _prepare_write(work, row, claimed, side, merged)
+    if request is not None and is_safe_create and not request.repeat:
+        request.search_first = False
+    return request
 
 
 def _revoke_exemption(work: UnitOfWork, claimed: Delivery) -> bool:
@@ -369,6 +380,7 @@ def _prepare_write(
         return None
     if planned.op == "create":  # commits lost in a rollback may have used the next incarnations
         state.incarnation = max(state.incarnation, work.min_incarnation)
+        state.create_sent = True
     origin_id = work.context.cipher.mark(pair.id, state.incarnation)
     pair.undo_until = 0.0
     sent = record_pending_write(

@@ -415,7 +415,10 @@ def _handle_transient_error(
         _handle_possibly_in_progress(work, row, request, delivery, error.refusal, error.retry_after or 0.0)
         return
     if not error.arrived and not request.again:
-        row.pair.side(request.side).sent = None
+        state = row.pair.side(request.side)
+        state.sent = None
+        if not request.search_first:  # this was the first create, so the next one is the first to be sent
+            state.create_sent = False
     # Deliveries delayed by an outage become due as soon as the outage ends.
     backoff = retry_delay if error.arrived else OUTAGE.wait
     delay_seconds = backoff(delivery.attempts, jitter(), error.retry_after)

@@ -43,6 +43,7 @@ class Request(msgspec.Struct, kw_only=True):
     correlation: str
     first_at: float  # when the side became out of date, in UTC seconds
     patient: bytes | None = None  # the blind index of the patient
+    search_first: bool = True  # a create must be preceded by a search (see `create_search`)
     read_first: bool = False  # the record must be read before an update or delete
     modified_ms: int | None = None  # the modification time of the expected version
     names_other_patient: Callable[[Doc], bool] | None = None
@@ -119,8 +120,8 @@ def _retry_later(request: Request, error: Fatal | Stale) -> Outcome:
 async def _create(
     request: Request, system: System, classify: MatchClassifier, now: Callable[[], float]
 ) -> Outcome:
-    """Search for an existing record, and create the record if there is none."""
-    existing = await _find_existing(request, system, classify)
+    """Search for an existing record if one may exist, and create the record if there is none."""
+    existing = await _find_existing(request, system, classify) if request.search_first else None
     if existing is not None:
         return existing
     if request.only_look:

@@ -142,6 +142,10 @@ class Context:
     # Kinds whose stored records are still being remapped after a mapping change.
     rereading: dict[str, ActiveRemap] = field(default_factory=dict)
     behind: PendingPairCache = field(default_factory=PendingPairCache)
+    started_at: float = field(init=False)  # when this process opened the database
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "started_at", self.clock.now())
 
     @property
     def patience(self) -> float:

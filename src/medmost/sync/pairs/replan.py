@@ -67,7 +67,7 @@ def plan_new_pair(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, *, rea
     """
     fields, merged = row.pair.side(side).now, MergeResult()
     if kind.expires and fields:
-        row.expires_at = _parse_timestamp(str(fields.get(kind.expires) or ""))
+        row.expires_at = parse_timestamp(str(fields.get(kind.expires) or ""))
     if readable:
         plan_create(row.pair, kind, side.other, merged)
     for target in merged.writes:
@@ -113,10 +113,10 @@ def _update_indexes(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
     if row.pair.hold or row.key_index is None:
         row.key_live = False
     if kind.expires and fields:
-        row.expires_at = _parse_timestamp(str(fields.get(kind.expires) or ""))
+        row.expires_at = parse_timestamp(str(fields.get(kind.expires) or ""))
 
 
-def _parse_timestamp(text: str) -> float | None:
+def parse_timestamp(text: str) -> float | None:
     """Convert an ISO 8601 time to a Unix timestamp. Return None if the text is empty or invalid."""
     try:
         return datetime.fromisoformat(text).timestamp()

@@ -1,0 +1,92 @@
+"""Decide whether a create needs a search for an existing record (rule: look-before-repeat).
+
+The search costs one request per record and prevents bulk writes. It is skipped only if the database already
+proves that the target has no such record: medmost is the only creator of the kind there, it has read the
+target's list, and nothing has happened since that could have left a record that it does not know about.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+from typing import Final
+
+from medmost.domain.kinds import Kind
+from medmost.domain.record import BOTH, Side
+from medmost.store import settings
+from medmost.store.records import cursors, refs
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import query_in
+from medmost.sync.inbound.restored_records import RESCAN_INTERVAL_SECONDS, rescan_setting
+from medmost.sync.pairs.replan import parse_timestamp
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+SEARCH_AFTER_RESTORE_SECONDS: Final = 2 * RESCAN_INTERVAL_SECONDS
+"""How long every create is preceded by a search after either system or the database was restored.
+
+A restore of a system is recorded at most once per rescan interval, so this covers a day after its last sign.
+"""
+
+
+class CreateSearch:
+    """The decision for the deliveries of one claim. It queries the database only if a create qualifies."""
+
+    def __init__(self, work: UnitOfWork, side: Side, claimed: Sequence[PairRow]) -> None:
+        self._work, self._side, self._claimed = work, side, claimed
+        self._shared_keys: dict[str, set[bytes]] = {}
+
+    def is_needed(self, row: PairRow) -> bool:
+        """Return whether the create of this pair needs a search. Call this before recording the write."""
+        kind, state = self._work.context.kind(row.pair.kind), row.pair.side(self._side)
+        return (
+            not _has_single_creator(kind, self._side)
+            or state.create_sent
+            or state.incarnation > 0
+            or not row.key_live
+            or self._pair_may_have_been_purged(row, kind)
+            or kind.name not in self._known_lists
+            or row.key_index in self._keys_of_other_pairs(kind.name)
+        )
+
+    def _pair_may_have_been_purged(self, row: PairRow, kind: Kind) -> bool:
+        """Return whether an earlier pair of this record may have been erased or may have expired."""
+        cipher = self._work.context.cipher
+        if cipher.has_erasures and row.patient_index is not None:
+            return any(map(cipher.was_erased, self._work.group(row.patient_index)))
+        if not kind.expires:
+            return False
+        # A record with this key cannot have expired if the key contains a future time, as a slot's key does.
+        fields = row.pair.side(self._side.other).now or {}
+        times = (parse_timestamp(str(fields.get(name))) for name in kind.key)
+        return not any(time is not None and time >= self._work.now for time in times)
+
+    @cached_property
+    def _known_lists(self) -> set[str]:
+        """The kinds for which the database knows every record of this side.
+
+        The list must have been read since this process started, because a restored snapshot of the whole
+        machine is detected only by the records that the lost commits created.
+        """
+        work = self._work
+        restored_at = max(
+            work.min_incarnation,  # the time of the last recovery of the database
+            *(float(settings.setting(work.tx, rescan_setting(side)) or 0) for side in BOTH),
+        )
+        if restored_at and work.now - restored_at < SEARCH_AFTER_RESTORE_SECONDS:
+            return set()
+        return cursors.kinds_read_since(work.tx, self._side.value, work.context.started_at)
+
+    def _keys_of_other_pairs(self, kind: str) -> set[bytes]:
+        """Return the claimed keys that another pair has or had. Its record may still use the key."""
+        if kind not in self._shared_keys:
+            tx = self._work.tx
+            keys = sorted({row.key_index for row in self._claimed if row.pair.kind == kind and row.key_index})
+            query = "SELECT key_index FROM pair WHERE kind = ? AND key_live = 0 AND key_index IN (?…)"
+            released, previous = query_in(tx, query, (kind,), keys), refs.query_previous_keys(tx, kind, keys)
+            self._shared_keys[kind] = {key for (key,) in released} | previous().keys()
+        return self._shared_keys[kind]
+
+
+def _has_single_creator(kind: Kind, side: Side) -> bool:
+    """Return whether the records of a kind on `side` are only copies that medmost creates and can list."""
+    return kind.source is side.other and kind.is_remote(side) and not kind.releases_key

@@ -133,7 +133,7 @@ V2.1.3 V13.1.1:
   ru: Все лимиты и внешние адреса описаны в разделе [«Настройки»](configuration.md).
   en: "[Configuration](configuration.md) documents every limit and external address."
   tests:
-    - unit/project/test_docs.py::test_configuration_reference_lists_every_setting
+    - unit/project/test_docs.py::test_generated_pages_are_up_to_date
 V2.2.3:
   ru: Полис подключается, только если личность подтверждают обе системы.
   en: A policy is linked only if both systems confirm the citizen's identity.
@@ -737,7 +737,7 @@ V15.1.3:
     [«Веб-консоль»](console.md).
   en: >-
     [Deployment](deployment.md) and [Web console](console.md) document the resource requirements and limits.
-  page: console.md
+  page: api.md
   says: {ru: 100 000 строк, en: "100,000 rows"}
 V15.2.2:
   ru: Размер выгрузок и списков ограничен. Страницы работают быстро и при большом числе записей.

@@ -1,6 +1,6 @@
 """What must hold of a run at rest: predicates over both systems, the people's acts and medmost's own account.
 
-The words that a problem begins with are explained in docs/en/simulation.md.
+The words that a problem begins with are explained in docs/dev/simulation.md.
 
 Imports nothing of medmost: documents are read by tests/support/field_tables.py,
 medmost's account comes as plain values.

@@ -1,6 +1,6 @@
 """What people did and what medmost did, as the oracle follows it: predicates that can be told at each effect.
 
-Imports nothing of medmost. The words that a problem begins with are explained in docs/en/simulation.md.
+Imports nothing of medmost. The words that a problem begins with are explained in docs/dev/simulation.md.
 """
 
 from __future__ import annotations

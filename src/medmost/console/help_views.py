@@ -26,14 +26,13 @@ def _render_help(request: WebRequest, name: str, query: str = "") -> Response[st
     text = manual.page(name, lang)
     if text is None:
         raise NotFoundException
-    titles = manual.titles(lang)
     return render_screen(
         request,
         "help.html",
         text=text,
-        titles=titles,
+        sections=manual.contents(lang),
         here=name,
-        title=dict(titles)[name],
+        title=dict(manual.titles(lang))[name],
         wanted=query,
         found=manual.search(query, lang) if query else [],
     )

@@ -17,6 +17,28 @@ from markdown_it import MarkdownIt
 from medmost.i18n.names import Lang
 
 MAX_SEARCH_TERMS, MAX_SEARCH_RESULTS, EXCERPT_CHARS = 8, 30, 220
+MIN_STEM_CHARS: Final = 3
+SECTIONS: Final = (
+    ({"en": "Start", "ru": "Начало работы"}, "index first-hour rehearsal"),
+    (
+        {"en": "Set up", "ru": "Установка и подключение"},
+        """deployment proxy registration systems change-mapping linking documents booking policies requests
+        going-live acceptance migration""",
+    ),
+    (
+        {"en": "Operate", "ru": "Эксплуатация"},
+        "console staff citizen-faq users monitoring backup keys scaling recovery postgresql brokers",
+    ),
+    ({"en": "Concepts", "ru": "Принципы работы"}, "architecture security performance glossary matching"),
+    (
+        {"en": "Reference", "ru": "Справочник"},
+        """commands configuration errors states metrics api python-api limits mapping mapping-language
+        system-files fhir federal reports threats stand esia screens""",
+    ),
+)
+"""The table of contents of the console's help and of the site: section titles and page names."""
+REFERENCE_PAGES: Final = frozenset(SECTIONS[-1][1].split())
+"""Pages that mention almost every term, so a search ranks them below the guides."""
 PAGE: Final = re.compile(r"[a-z][a-z-]*")
 _ROW: Final = re.compile(r"^\| `(MM-[A-Z-]+)` \| (.+?) \| (.+?) \|$", re.MULTILINE)
 _LINK: Final = re.compile(r'href="([a-z-]+)\.md(#[^"]*)?"')
@@ -25,6 +47,7 @@ _EMPTY_HEADER_CELL: Final = re.compile(r"<th([^>]*)></th>")
 _FILE_NAME: Final = re.compile(
     r"(?:(?:images|examples|examples/kinds)/)?[a-z][a-z.-]*\.(?:png|svg|json|yaml)"
 )
+_COMMENT: Final = re.compile(r"^<!--.*-->\n", re.MULTILINE)
 _SECTION: Final = re.compile(r"\(recovery\.md#([^)]+)\)")
 
 
@@ -48,7 +71,7 @@ def source(name: str, lang: Lang) -> str | None:
     if PAGE.fullmatch(name) is None:
         return None
     page = files("medmost.console").joinpath("help", lang, f"{name}.md")
-    return page.read_text(encoding="utf-8") if page.is_file() else None
+    return _COMMENT.sub("", page.read_text(encoding="utf-8")) if page.is_file() else None
 
 
 @cache
@@ -92,12 +115,24 @@ def slug(title: str) -> str:
 
 
 @cache
+def contents(lang: Lang) -> list[tuple[str, list[tuple[str, str]]]]:
+    """Return the title of each section, with the name and title of each of its pages."""
+    return [
+        (
+            title[lang],
+            [
+                (name, text.partition("\n")[0].removeprefix("# "))
+                for name in names.split()
+                if (text := source(name, lang))
+            ],
+        )
+        for title, names in SECTIONS
+    ]
+
+
 def titles(lang: Lang) -> list[tuple[str, str]]:
-    """Return the name and title of every page, sorted by title with the index page first."""
-    folder = files("medmost.console").joinpath("help", lang)
-    names = sorted(entry.name.removesuffix(".md") for entry in folder.iterdir() if entry.name.endswith(".md"))
-    pages = [(name, (source(name, lang) or "").partition("\n")[0].removeprefix("# ")) for name in names]
-    return sorted(pages, key=lambda entry: (entry[0] != "index", entry[1]))
+    """Return the name and title of every page, in the order of the table of contents."""
+    return [entry for _, pages in contents(lang) for entry in pages]
 
 
 class SearchResult(NamedTuple):
@@ -114,17 +149,23 @@ def search(text: str, lang: Lang) -> list[SearchResult]:
 
     Terms are stemmed, so «остановку» finds «остановка».
     """
-    terms = [_stem(term) for term in re.findall(r"[\w-]+", _normalize(text))][:MAX_SEARCH_TERMS]
+    terms = [_stem(term) for term in re.findall(r"[\w-]+", _normalize(text))[:MAX_SEARCH_TERMS]]
+    patterns = {term: re.compile(rf"(?<![^\W_]){re.escape(term)}") for term in terms}
     matches: list[tuple[int, int, SearchResult]] = []
     for name, page_title in titles(lang):
-        for section in re.split(r"^(?=##+ )", source(name, lang) or "", flags=re.MULTILINE):
-            body, heading = _normalize(section), _normalize(section.partition("\n")[0])
-            matched = [term for term in terms if term in body]
+        for title, section in _sections(source(name, lang) or ""):
+            body = _normalize(section)
+            counts = {term: len(pattern.findall(body)) for term, pattern in patterns.items() if term in body}
+            matched = [term for term, count in counts.items() if count]
             if not matched:
                 continue
-            title = section.partition("\n")[0].lstrip("# ")
             address = f"/help/{name}" if section.startswith("# ") else f"/help/{name}#{slug(title)}"
-            rank = 10 * sum(term in heading for term in matched) + min(sum(map(body.count, matched)), 9)
+            rank = min(sum(counts.values()), 9) + sum(
+                10 * bool(patterns[term].search(_normalize(heading)))
+                for term in matched
+                for heading in (title, page_title)
+            )
+            rank //= 2 if name in REFERENCE_PAGES else 1
             matches.append(
                 (len(matched), rank, SearchResult(address, page_title, title, _excerpt(section, matched[0])))
             )
@@ -138,10 +179,23 @@ def _normalize(text: str) -> str:
 
 
 def _stem(term: str) -> str:
-    """Strip a probable inflectional ending from a term."""
-    if len(term) < 5 or not term.isalpha():
+    """Return a word without its ending, to match as a prefix. Codes and short words are unchanged."""
+    if len(term) <= MIN_STEM_CHARS or not term.isalpha():
         return term
-    return term[: len(term) - (3 if len(term) > 7 else 1)]
+    import snowballstemmer  # imports about 30 languages, so only a search pays for it
+
+    stem = snowballstemmer.stemmer("english" if term.isascii() else "russian").stemWord(term)
+    # A stem is not always a prefix of its word: "policy" becomes "polici".
+    while not term.startswith(stem):
+        stem = stem[:-1]
+    return term[: max(len(stem), MIN_STEM_CHARS)]
+
+
+@cache
+def _sections(text: str) -> list[tuple[str, str]]:
+    """Split a page at its headings, and return the title and the Markdown of each part."""
+    parts = re.split(r"^(?=##+ )", text, flags=re.MULTILINE)
+    return [(part.partition("\n")[0].lstrip("# "), part) for part in parts]
 
 
 def _excerpt(section: str, term: str) -> str:

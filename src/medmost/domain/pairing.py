@@ -1,7 +1,7 @@
 """State transitions of a pair after a new version, a response to a write or a missing response.
 
 The functions perform no I/O. They modify one `Pair` in place, and the store saves it in the same transaction.
-docs/en/rules.md explains the rules that they implement.
+docs/dev/rules.md explains the rules that they implement.
 """
 
 from __future__ import annotations

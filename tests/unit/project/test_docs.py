@@ -5,22 +5,21 @@ They cover commands, settings, error codes, faults, links, and the structure of 
 
 from __future__ import annotations
 
-import importlib.util
 import re
 import shlex
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
-from types import ModuleType
-from typing import Any, get_args, get_origin
+from typing import Any
 
-import msgspec
 import pytest
 import typer
+import yaml
 from markdown.extensions.toc import slugify_unicode
 
 from medmost.cli.main import app
-from medmost.config.settings import Config, Person
-from medmost.files.validation import unwrap_type
+from medmost.console import manual
 from medmost.i18n.texts import TEXTS
 from medmost.web.menu import GROUPS
 from medmost_stand import faults
@@ -48,7 +47,7 @@ CODE_PREFIXES = {
     "MM-WEB",
 }
 """Prefixes that the program matches error codes against. They are not codes themselves."""
-REQUIRED = object()
+ERROR_CATALOG = "src/medmost/i18n/reference/errors.yaml"
 
 
 def text_of(path: Path) -> str:
@@ -83,21 +82,6 @@ def options(command: Any) -> set[str]:
     }
 
 
-def arguments(command: Any) -> list[str]:
-    names = [p.metavar or p.name for p in command.params if p.param_type_name == "argument"]
-    return [name.strip("_").upper() for name in names]
-
-
-@pytest.mark.parametrize("lang", LANGUAGES)
-def test_command_reference_lists_every_option(lang: str) -> None:
-    rows = re.findall(r"^\| `medmost ([^`]+)`([^|]*)\|", text_of(DOCS / lang / "commands.md"), re.MULTILINE)
-    documented = {}
-    for usage, rest in rows:
-        name = re.sub(r" [A-Z].*", "", usage)
-        documented[name] = (usage.removeprefix(name).split(), set(re.findall(r"`(--[a-z-]+)", rest)))
-    assert documented == {name: (arguments(command), options(command)) for name, command in COMMANDS.items()}
-
-
 def mentioned_commands() -> Iterator[tuple[Path, str]]:
     """Yield each `medmost …` command from the documentation's shell blocks and code spans."""
     for page in ALL_DOCUMENTS:
@@ -126,43 +110,6 @@ def test_mentioned_commands_exist() -> None:
     assert invalid == []
 
 
-# ---------------------------------------------------------------- settings
-def settings(kind: Any, prefix: str) -> Iterator[tuple[str, Any]]:
-    """Yield the dotted name and the default of every setting."""
-    hidden = {"folder", "references", "state.path"}
-    for field in msgspec.structs.fields(kind):
-        name, inner = f"{prefix}{field.encode_name}", unwrap_type(field.type)
-        if name in hidden:
-            continue
-        if get_origin(inner) is tuple and get_args(inner)[0] is Person:
-            yield from settings(Person, f"{name}.")
-        elif isinstance(inner, type) and issubclass(inner, msgspec.Struct):
-            yield from settings(inner, f"{name}.")
-        else:
-            yield name, REQUIRED if field.required else field.default
-
-
-@pytest.mark.parametrize("lang", LANGUAGES)
-def test_configuration_reference_lists_every_setting(lang: str) -> None:
-    rows = re.findall(
-        r"^\| `([a-z0-9_.*]+)` \| ([^|]+) \|", text_of(DOCS / lang / "configuration.md"), re.MULTILINE
-    )
-    documented = {}
-    for name, default in rows:
-        for side in ("gosuslugi", "emias") if "*" in name else ("",):
-            documented[name.replace("*", side)] = default
-    known = dict(settings(Config, ""))
-    assert set(documented) == set(known)
-    required = {"ru": "обязательна", "en": "required"}[lang]
-    for name, default in known.items():
-        assert (documented[name] == required) == (default is REQUIRED), name
-        if default is REQUIRED:
-            continue
-        if isinstance(default, str | int | float) and default != "":
-            literal = str(default).lower() if isinstance(default, bool) else default  # TOML spelling
-            assert documented[name] == f"`{literal}`", name
-
-
 # ---------------------------------------------------------------- codes
 def error_codes() -> set[str]:
     """Return every error code that the source code can produce.
@@ -184,10 +131,17 @@ def error_codes() -> set[str]:
     return codes - CODE_PREFIXES
 
 
-@pytest.mark.parametrize("lang", LANGUAGES)
-def test_every_error_code_is_documented(lang: str) -> None:
-    listed = re.findall(r"^\| `(MM-[A-Z-]+)` \|", text_of(DOCS / lang / "errors.md"), re.MULTILINE)
-    assert sorted(listed) == sorted(error_codes())
+def test_every_error_code_is_in_the_catalog() -> None:
+    text = text_of(ROOT / ERROR_CATALOG)
+    listed = re.findall(r"^ +(MM-[A-Z-]+):$", text, re.MULTILINE)
+    assert sorted(listed) == sorted(error_codes()), (
+        f"List each code once in {ERROR_CATALOG}, then run `.venv/bin/python docs/build.py`."
+    )
+    for group in yaml.load(text, yaml.CSafeLoader).values():
+        for code, texts in group["codes"].items():
+            assert [[bool(part.strip()) for part in texts[lang]] for lang in LANGUAGES] == [[True] * 2] * 2, (
+                f"Give {code} a meaning and an action in both languages."
+            )
 
 
 def test_mentioned_error_codes_exist() -> None:
@@ -211,18 +165,11 @@ def test_simulator_page_lists_flags_and_faults(lang: str, capsys: pytest.Capture
 
 
 # ---------------------------------------------------------------- pages
-def load_docs_builder() -> ModuleType:
-    spec = importlib.util.spec_from_file_location("docs_build", DOCS / "build.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
-
-
 def test_generated_pages_are_up_to_date() -> None:
-    build = load_docs_builder()
-    assert build.stale(build.pages()) == []
+    result = subprocess.run(
+        [sys.executable, DOCS / "build.py", "--check"], capture_output=True, text=True, check=False
+    )
+    assert result.returncode == 0, result.stderr
 
 
 def headings(path: Path) -> list[str]:
@@ -275,8 +222,9 @@ def test_changelog_release_is_at_most_one_page() -> None:
 
 
 def test_every_page_is_in_the_contents() -> None:
-    contents = set(re.findall(r"((?:ru|en)/[a-z-]+\.md|index\.md)", text_of(ROOT / "mkdocs.yml")))
-    assert contents == {str(page.relative_to(DOCS)) for page in PAGES}
+    assert sorted(name for name, _ in manual.titles("en")) == sorted(
+        page.stem for page in DOCS.glob("en/*.md")
+    ), "List each page once in SECTIONS in src/medmost/console/manual.py."
 
 
 @pytest.mark.parametrize("lang", ["en", "ru"])

@@ -1,4 +1,4 @@
-"""The rules of docs/en/rules.md, tested with the real engine and database and two in-memory systems.
+"""The rules of docs/dev/rules.md, tested with the real engine and database and two in-memory systems.
 
 Workers are stepped manually. `begins` starts a request, `step` advances it to its next pause (before or
 after the call takes effect), and `settle` commits the results.

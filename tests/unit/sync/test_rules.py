@@ -1,4 +1,4 @@
-"""Every cited rule exists in docs/en/rules.md, every rule is cited, and no internal document is cited."""
+"""Every cited rule exists in docs/dev/rules.md, every rule is cited, and no internal document is cited."""
 
 from __future__ import annotations
 
@@ -26,10 +26,8 @@ EXTERNAL = re.compile(
 )
 
 
-def rules(lang: str) -> list[str]:
-    return re.findall(
-        r"^\| `([a-z-]+)` \|", (ROOT / "docs" / lang / "rules.md").read_text("utf-8"), re.MULTILINE
-    )
+def rules() -> list[str]:
+    return re.findall(r"^\| `([a-z-]+)` \|", (ROOT / "docs/dev/rules.md").read_text("utf-8"), re.MULTILINE)
 
 
 def comments(path: Path, *wanted: re.Pattern[str]) -> Iterator[str]:
@@ -52,13 +50,9 @@ def comments(path: Path, *wanted: re.Pattern[str]) -> Iterator[str]:
                 yield str(inner.value.value)
 
 
-def test_both_languages_have_the_same_rules() -> None:
-    assert rules("ru") == rules("en")
-
-
 def test_cited_rules_match_documented_rules() -> None:
     cited = {name for path in SOURCES for remark in comments(path, CITED) for name in CITED.findall(remark)}
-    assert cited == set(rules("en"))
+    assert cited == set(rules())
 
 
 def test_comments_do_not_cite_external_documents() -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from medmost.console.manual import page, search
+from medmost.i18n.names import Lang
+from support.manual_searches import SEARCHES
 
 
 @pytest.mark.parametrize(
@@ -29,3 +31,9 @@ def test_each_result_links_to_an_existing_heading() -> None:
 @pytest.mark.parametrize("text", ["", "  ", "!!!", "абракадабра"])
 def test_empty_or_unknown_query_has_no_results(text: str) -> None:
     assert search(text, "ru") == []
+
+
+@pytest.mark.parametrize("lang", ["en", "ru"])
+def test_common_searches_find_the_right_page_first(lang: Lang) -> None:
+    found = {query: search(query, lang)[0].address.partition("#")[0] for query in SEARCHES[lang]}
+    assert found == {query: f"/help/{name}" for query, name in SEARCHES[lang].items()}

@@ -1,0 +1,257 @@
+"""Generate the reference tables from the code: commands, settings, error codes, metrics and the HTTP API.
+
+Names, types and defaults come from the program. Descriptions come from the commands' help and from the
+catalogs in `src/medmost/i18n/reference/`.
+"""
+
+from __future__ import annotations
+
+import inspect
+import json
+import os
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
+from itertools import groupby
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, get_args, get_origin
+from unittest.mock import patch
+
+import msgspec
+import typer
+import yaml
+
+from medmost.auth.roles import RIGHTS, Right
+from medmost.cli.help import translate
+from medmost.cli.main import app
+from medmost.config.settings import Config, Person
+from medmost.console.app import make_console
+from medmost.files.validation import unwrap_type
+from medmost.metrics import Metrics
+from medmost.web.ports import ConsolePorts
+
+CATALOGS = Path("src/medmost/i18n/reference")
+ROOT = Path(__file__).parent.parent
+DERIVED_SETTINGS = {"folder", "references", "state.path"}
+"""Fields that the loader computes. Users cannot set them."""
+COMMON_OPTIONS = {"--config", "--json", "--help"}
+"""Options that the page describes once, instead of under each command."""
+HEADERS = {
+    "options": {"en": ("Argument or option", "Description"), "ru": ("Аргумент или параметр", "Описание")},
+    "settings": {"en": ("Setting", "Default", "Description"), "ru": ("Параметр", "По умолчанию", "Описание")},
+    "errors": {"en": ("Code", "Meaning", "Action"), "ru": ("Код", "Описание", "Действия")},
+    "metrics": {"en": ("Metric", "Type", "Labels", "Description"),
+                "ru": ("Метрика", "Тип", "Метки", "Описание")},
+    "api": {"en": ("Request", "Description", "Parameters", "Permission"),
+            "ru": ("Запрос", "Описание", "Параметры", "Право")},
+    "rights": {"en": ("Permission", "Roles"), "ru": ("Право", "Роли")},
+}  # fmt: skip
+LABELS = {
+    "required": {"en": "required", "ru": "обязателен"},
+    "default": {"en": "Default", "ru": "По умолчанию"},
+    "public": {"en": "no sign-in", "ru": "без входа"},
+}
+
+
+@cache
+def catalog(name: str) -> dict[str, Any]:
+    return yaml.load((ROOT / CATALOGS / f"{name}.yaml").read_text(encoding="utf-8"), yaml.CSafeLoader)
+
+
+def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    cells = ([re.sub(r"(?<!\\)\|", r"\\|", " ".join(cell.split())) for cell in row] for row in rows)
+    lines = [f"| {' | '.join(row)} |" for row in (header, *cells)]
+    return "\n".join([lines[0], "|---" * len(header) + "|", *lines[1:]])
+
+
+def commands(lang: str) -> str:
+    """Return a section for each command, with its usage, help text and options."""
+    root = typer.main.get_command(app)
+    if lang == "en":
+        with patch.dict(os.environ, MEDMOST_LANG="en"):
+            translate(root)
+    return "\n\n".join(
+        part for name in sorted(root.commands) for part in _command(root.commands[name], [name], lang)
+    )
+
+
+def _command(command: Any, path: list[str], lang: str) -> Iterator[str]:
+    if command.hidden:
+        return
+    yield f"{'#' * (len(path) + 1)} medmost {' '.join(path)}"
+    if description := inspect.cleandoc(command.help or "").replace("\b", "").strip():
+        yield "\n\n".join(" ".join(part.split()) for part in description.split("\n\n"))
+    if hasattr(command, "commands"):
+        for name in sorted(command.commands):
+            yield from _command(command.commands[name], [*path, name], lang)
+        return
+    parameters = [parameter for parameter in command.params if not getattr(parameter, "hidden", False)]
+    usage = [_usage(item) if item.required else f"[{_usage(item)}]" for item in parameters]
+    yield f"```text\n{' '.join(['medmost', *path, *usage])}\n```"
+    rows = [
+        (f"`{_usage(parameter)}`", _parameter_help(parameter, lang))
+        for parameter in parameters
+        if parameter.help and not COMMON_OPTIONS & set(parameter.opts)
+    ]
+    if rows:
+        yield table(HEADERS["options"][lang], rows)
+
+
+def _usage(parameter: Any) -> str:
+    placeholder = (parameter.metavar or parameter.name).strip("_").upper()
+    if parameter.param_type_name == "argument":
+        return placeholder + ("…" if parameter.nargs == -1 and "…" not in placeholder else "")
+    flag = max(parameter.opts, key=len)
+    return flag if parameter.is_flag else f"{flag} {placeholder}"
+
+
+def _parameter_help(parameter: Any, lang: str) -> str:
+    default = parameter.default
+    if isinstance(default, str | int | float) and default:
+        return f"{parameter.help.rstrip('.')}. {LABELS['default'][lang]}: `{default}`"
+    return str(parameter.help)
+
+
+def _settings(struct: Any, prefix: str) -> Iterator[tuple[str, Any]]:
+    for field in msgspec.structs.fields(struct):
+        name, inner = f"{prefix}{field.encode_name}", unwrap_type(field.type)
+        if name in DERIVED_SETTINGS:
+            continue
+        if get_origin(inner) is tuple and get_args(inner)[0] is Person:
+            yield from _settings(Person, f"{name}.")
+        elif isinstance(inner, type) and issubclass(inner, msgspec.Struct):
+            yield from _settings(inner, f"{name}.")
+        else:
+            yield name, field
+
+
+@cache
+def setting_fields() -> dict[str, Any]:
+    """Return the field of every setting by name. `systems.*.NAME` replaces a setting of both systems."""
+    fields = {}
+    for name, field in _settings(Config, ""):
+        shared = re.sub(r"^systems\.(gosuslugi|emias)\.", "systems.*.", name)
+        fields[shared if shared in catalog("settings") else name] = field
+    return fields
+
+
+def settings(lang: str) -> str:
+    """Return a table of settings for each section of the configuration files."""
+    sections: dict[str, list[tuple[str, str, str]]] = {}
+    for name, field in setting_fields().items():
+        entry = catalog("settings").get(name, {})
+        default = entry.get("default", {}).get(lang) or _default(field, lang)
+        row = (f"`{name}`", default, entry.get(lang, ""))
+        sections.setdefault(name.rpartition(".")[0] or name, []).append(row)
+    ordered = sorted(sections, key=lambda section: (section.startswith("systems."), section))
+    return "\n\n".join(
+        f"### `{name}`\n\n{table(HEADERS['settings'][lang], sections[name])}" for name in ordered
+    )
+
+
+def _default(field: Any, lang: str) -> str:
+    if field.required:
+        return LABELS["required"][lang]
+    value = field.default
+    if isinstance(value, bool | tuple) and value != ():
+        return f"`{json.dumps(value, ensure_ascii=False)}`"
+    return f"`{value}`" if isinstance(value, str | int | float) and value != "" else "—"
+
+
+def errors(lang: str) -> str:
+    """Return a table of error codes for each group in the catalog."""
+    parts = []
+    for group in catalog("errors").values():
+        rows = [(f"`{code}`", *texts[lang]) for code, texts in group["codes"].items()]
+        parts.append(f"## {group['title'][lang]}\n\n{table(HEADERS['errors'][lang], rows)}")
+    return "\n\n".join(parts)
+
+
+@cache
+def metric_families() -> dict[str, tuple[str, Sequence[str], str]]:
+    """Return the type, labels and English description of each metric, by name."""
+    families = {}
+    for collector in Metrics(()).registry._collector_to_names:  # the client has no public list of labels
+        for family in collector.collect():
+            name = f"{family.name}_total" if family.type == "counter" else family.name
+            families[name] = (family.type, getattr(collector, "_labelnames", ()), family.documentation)
+    return dict(sorted(families.items()))
+
+
+def metrics(lang: str) -> str:
+    translations = catalog("metrics") if lang == "ru" else {}
+    rows = [
+        (f"`{name}`", kind, ", ".join(f"`{label}`" for label in labels) or "—", translations.get(name, text))
+        for name, (kind, labels, text) in metric_families().items()
+    ]
+    return table(HEADERS["metrics"][lang], rows)
+
+
+@cache
+def endpoints() -> dict[str, dict[str, Any]]:
+    """Return the OpenAPI operation of each endpoint, with its required permission and body fields."""
+    auth: Any = SimpleNamespace(passkeys=SimpleNamespace(possible=False), secure=False)
+    unused: Any = None  # the application is inspected, not served
+    console = make_console(
+        ConsolePorts(
+            status=unused, hook=unused, metrics=unused, ready=unused, attention=unused, run=unused, gate=auth
+        )
+    )
+    schema = console.openapi_schema.to_schema()
+    found = {}
+    for route in console.routes:
+        for method, (handler, _) in getattr(route, "route_handler_map", {}).items():
+            if operation := schema["paths"].get(route.path_format, {}).get(method.lower()):
+                body = operation.get("requestBody", {}).get("content", {}).get("application/json", {})
+                model = body.get("schema", {}).get("$ref", "").rpartition("/")[2]
+                fields = schema["components"]["schemas"].get(model, {}).get("properties", {})
+                query = [item["name"] for item in operation.get("parameters", ()) if item["in"] == "query"]
+                name = f"{method} {route.path_format.replace('_}', '}')}"
+                found[name] = operation | {"right": handler.opt.get("right"), "inputs": [*query, *fields]}
+    return found
+
+
+def api(lang: str) -> str:
+    """Return the roles that have each permission, and a table of endpoints for each OpenAPI tag."""
+
+    def tag(name: str) -> str:
+        return str(endpoints()[name].get("tags", ["other"])[0])
+
+    def row(name: str) -> tuple[str, ...]:
+        operation = endpoints()[name]
+        summary = (operation.get("description") or operation["summary"]).partition("\n\n")[0]
+        return (
+            f"`{name}`",
+            catalog("api").get(name, summary) if lang == "ru" else summary,
+            ", ".join(f"`{item}`" for item in operation["inputs"]) or "—",
+            LABELS["public"][lang] if operation["right"] in (None, Right.OPEN) else f"`{operation['right']}`",
+        )
+
+    ordered = sorted(endpoints(), key=lambda name: (tag(name), name.split()[::-1]))
+    holders = [
+        (f"`{right}`", ", ".join(f"`{role}`" for role, rights in RIGHTS.items() if right in rights))
+        for right in Right
+        if right is not Right.OPEN
+    ]
+    groups = (
+        f"### `{title}`\n\n{table(HEADERS['api'][lang], map(row, names))}"
+        for title, names in groupby(ordered, tag)
+    )
+    return "\n\n".join([table(HEADERS["rights"][lang], holders), *groups])
+
+
+def catalog_problems() -> Iterator[str]:
+    """Yield an instruction for each description that is missing from a catalog or no longer needed."""
+    for name, known, form in (
+        ("settings", setting_fields(), "with `en` and `ru` descriptions"),
+        ("metrics", metric_families(), "with a Russian description"),
+        ("api", endpoints(), "with a Russian description"),
+    ):
+        path = CATALOGS / f"{name}.yaml"
+        yield from (f"Add `{key}` to {path}, {form}." for key in known if key not in catalog(name))
+        yield from (f"Remove `{key}` from {path}." for key in catalog(name) if key not in known)
+
+
+TABLES = {"commands": commands, "configuration": settings, "errors": errors, "metrics": metrics, "api": api}
+"""The function that generates the marked part of each page, by page name."""

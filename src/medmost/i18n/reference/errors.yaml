@@ -1,0 +1,2376 @@
+# Every error code, with its meaning and the action to take, in English and Russian. The texts are Markdown,
+# and links are relative to docs/LANG/. After a change, run `.venv/bin/python docs/build.py`.
+
+configuration:
+  title:
+    en: Configuration, mappings and channels
+    ru: Настройки, сопоставление полей и каналы
+  codes:
+    MM-CFG-FILE:
+      en:
+        - A configuration file cannot be read, or the directory cannot be created.
+        - Check the path and permissions. To create a configuration directory, run `medmost init`.
+      ru:
+        - Не удалось прочитать файл настроек или создать каталог.
+        - Проверьте путь и права доступа. Новый каталог настроек создаёт `medmost init`.
+    MM-CFG-EXISTS:
+      en:
+        - The directory already contains a configuration.
+        - Choose another directory for `medmost init`.
+      ru:
+        - В каталоге уже есть настройки.
+        - Укажите для `medmost init` другой каталог.
+    MM-CFG-SYNTAX:
+      en:
+        - The file is not valid TOML or UTF-8.
+        - Fix the reported line.
+      ru:
+        - Нарушен синтаксис TOML, или файл не в кодировке UTF-8.
+        - Исправьте указанную строку.
+    MM-CFG-UNKNOWN:
+      en:
+        - Unknown setting or data type.
+        - Correct the name. The message suggests a similar one.
+      ru:
+        - Неизвестный параметр или тип данных.
+        - Исправьте имя. В сообщении предложен похожий вариант.
+    MM-CFG-MISSING:
+      en:
+        - A required setting is missing.
+        - Add the setting. See [Configuration](configuration.md).
+      ru:
+        - Не задан обязательный параметр.
+        - Добавьте параметр. См. [«Настройки»](configuration.md).
+    MM-CFG-VALUE:
+      en:
+        - A value has the wrong type or is out of range.
+        - Use one of the values that the message allows.
+      ru:
+        - Значение имеет неверный тип или выходит за допустимые пределы.
+        - Задайте допустимое значение из сообщения.
+    MM-CFG-SECRET:
+      en:
+        - A secret is written directly in the configuration, or its file is unreadable, empty or accessible to all users.
+        - Store the secret in a file with mode 0600 and reference it with `file:`.
+      ru:
+        - Секрет записан прямо в настройках, либо его файл не читается, пуст или доступен всем пользователям.
+        - Сохраните секрет в файле с правами 0600 и укажите ссылку `file:`.
+    MM-CFG-STAND:
+      en:
+        - The configuration mixes the simulator and a real environment.
+        - Set `environment` for both systems to the value of `environment.name`. The simulator must run on 127.0.0.1.
+      ru:
+        - В настройках смешаны тестовый стенд и реальная среда.
+        - Задайте обеим системам `environment`, равный `environment.name`. Стенд должен работать на 127.0.0.1.
+    MM-CHANNEL-CHANGED:
+      en:
+        - The data type's records were paired with Gosuslugi through a different channel.
+        - Restore the previous channel, or run `medmost channel forget KIND`. See [Channels](configuration.md#channels).
+      ru:
+        - Записи этого типа данных связаны с Госуслугами через другой канал.
+        - Верните прежний канал или выполните `medmost channel forget KIND`. См. [«Каналы»](configuration.md#каналы).
+    MM-CHANNEL-BUSY:
+      en:
+        - The data type is not stopped, or a request is still in flight.
+        - Run `medmost stage set KIND stopped`, then retry.
+      ru:
+        - Тип данных не остановлен, или отправленный запрос ещё выполняется.
+        - Выполните `medmost stage set KIND stopped` и повторите команду.
+    MM-CHANNEL-NONE:
+      en:
+        - The operation writes to Gosuslugi, but the data type's channel is `none`.
+        - Choose another data type or channel.
+      ru:
+        - Операция требует записи на Госуслуги, но у типа данных канал `none`.
+        - Выберите другой тип данных или канал.
+    MM-FERZL-DOWN:
+      en:
+        - FERZL is not responding.
+        - Synchronization continues, and medmost retries. If the error persists, check `url` and the network.
+      ru:
+        - ФЕРЗЛ не отвечает.
+        - Синхронизация продолжается, запрос будет повторён. Если ошибка сохраняется, проверьте `url` и сеть.
+    MM-FERZL-ANSWER:
+      en:
+        - The response is not from FERZL or does not match the request.
+        - Check `url` under `[ferzl]`.
+      ru:
+        - Ответ получен не от ФЕРЗЛ или не соответствует запросу.
+        - Проверьте `url` в разделе `[ferzl]`.
+    MM-FERZL-TOKEN:
+      en:
+        - FERZL rejected the token.
+        - Request a new token from the insurance fund and save it in the file that `token` references.
+      ru:
+        - ФЕРЗЛ отклонил токен.
+        - Получите новый токен в фонде ОМС и сохраните его в файле, указанном в `token`.
+    MM-FERZL-REFUSED:
+      en:
+        - FERZL rejected the request.
+        - If the error persists, contact the insurance fund with the reported code.
+      ru:
+        - ФЕРЗЛ отклонил запрос.
+        - Если ошибка повторяется, сообщите указанный код в фонд ОМС.
+    MM-FERZL-DIFFERS:
+      en:
+        - FERZL and EMIAS have different data for a linked policy.
+        - Verify the policy with its holder. See [Policies](policies.md#results).
+      ru:
+        - Данные подключённого полиса в ФЕРЗЛ и ЕМИАС различаются.
+        - Уточните данные у владельца полиса. См. [«Полисы»](policies.md#результаты-проверки).
+    MM-FERZL-STATUS:
+      en:
+        - FERZL reports a policy status that is not in the status table.
+        - Ask the insurance fund what it means, and add it to `templates/ferzl-policy-status.csv`.
+      ru:
+        - ФЕРЗЛ сообщает статус полиса, которого нет в таблице статусов.
+        - Уточните его значение в фонде и добавьте в `templates/ferzl-policy-status.csv`.
+    MM-FERZL-TABLE:
+      en:
+        - A FERZL status table cannot be read.
+        - Fix the reported file.
+      ru:
+        - Не удаётся прочитать таблицу статусов ФЕРЗЛ.
+        - Исправьте указанный файл.
+    MM-SMEV-LATER:
+      en:
+        - SMEV temporarily cannot accept or deliver messages. The message includes its fault.
+        - medmost retries automatically. If the error persists, contact SMEV support.
+      ru:
+        - СМЭВ временно не принимает или не выдаёт сообщения. Причина указана в тексте ошибки.
+        - Запрос будет повторён автоматически. Если ошибка сохраняется, обратитесь в поддержку СМЭВ.
+    MM-SMEV-REFUSED:
+      en:
+        - SMEV or the portal rejected a request status.
+        - Fix the cause given in the record details, then run `medmost pairs release`. See [Request statuses](requests.md).
+      ru:
+        - СМЭВ или портал отклонили статус заявления.
+        - Устраните причину, указанную в карточке заявления, и выполните `medmost pairs release`. См. [«Статусы заявлений»](requests.md).
+    MM-SMEV-STATUS:
+      en:
+        - A status has no event code.
+        - Add the code to [`event-status.csv`](requests.md#sources-and-assumptions), then run `medmost pairs release`.
+      ru:
+        - Для статуса не задан код события.
+        - Добавьте код в [`event-status.csv`](requests.md#источники-и-допущения) и выполните `medmost pairs release`.
+    MM-SMEV-TABLE:
+      en:
+        - '`event-status.csv` cannot be read.'
+        - Fix the reported file and line.
+      ru:
+        - Не удалось прочитать `event-status.csv`.
+        - Исправьте указанную строку файла.
+    MM-FER-TABLE:
+      en:
+        - '`fer-status.csv`, `fer-codes.csv` or the table of job positions cannot be read.'
+        - Fix the reported file and line.
+      ru:
+        - Не удалось прочитать `fer-status.csv`, `fer-codes.csv` или таблицу должностей.
+        - Исправьте указанную строку файла.
+    MM-FER-REFUSED:
+      en:
+        - FER rejected a visit status.
+        - Read FER's code and message, and check the status codes in `templates/fer-status.csv`.
+      ru:
+        - КУ ФЭР отклонил статус записи на приём.
+        - Прочитайте код и текст отказа, проверьте коды статусов в `templates/fer-status.csv`.
+    MM-MAP-SYNTAX:
+      en:
+        - A mapping file is not valid YAML.
+        - Fix the reported line.
+      ru:
+        - В файле сопоставления нарушен синтаксис YAML.
+        - Исправьте указанную строку.
+    MM-MAP-WORD:
+      en:
+        - A mapping file contains an unknown keyword.
+        - Use one of the listed keywords.
+      ru:
+        - В файле сопоставления неизвестное ключевое слово.
+        - Используйте одно из перечисленных в сообщении.
+    MM-MAP-CROSSWALK:
+      en:
+        - A crosswalk, or a reference to one, is invalid.
+        - Fix the reported file and line.
+      ru:
+        - Ошибка в таблице кодов или в ссылке на неё.
+        - Исправьте указанную строку файла.
+    MM-MAP-AMEND:
+      en:
+        - 'A mapping change in the console is invalid: the field or code does not exist, or the value is already mapped.'
+        - Correct the change as the message describes.
+      ru:
+        - 'Недопустимое изменение сопоставления в веб-консоли: поля или кода нет, либо значение уже сопоставлено.'
+        - Исправьте изменение по тексту ошибки.
+    MM-MAP-SAME:
+      en:
+        - A user cannot approve their own mapping change.
+        - Have another shift lead or administrator approve it.
+      ru:
+        - Нельзя утвердить собственное изменение сопоставления.
+        - Обратитесь к другому старшему смены или администратору.
+    MM-MAP-NONE:
+      en:
+        - There is no proposal to reject, because the change was made in a file.
+        - Restore the previous file and restart medmost.
+      ru:
+        - Отклонить изменение нельзя, так как оно внесено в файл.
+        - Верните прежний файл и перезапустите medmost.
+    MM-MAP-RULE:
+      en:
+        - A mapping file failed validation.
+        - Fix the file. The message describes the error and the valid values.
+      ru:
+        - Файл сопоставления не прошёл проверку.
+        - Исправьте файл. Ошибка и допустимые значения указаны в сообщении.
+    MM-MAP-VALUE:
+      en:
+        - The value of `--set` is invalid for the field.
+        - Use the canonical format. [Field mapping](mapping.md) has examples.
+      ru:
+        - Значение `--set` недопустимо для этого поля.
+        - Укажите значение в каноническом формате. Примеры есть в разделе [«Сопоставление полей»](mapping.md).
+    MM-SYSTEM-SYNTAX:
+      en:
+        - A system file is not valid YAML.
+        - Fix the reported line.
+      ru:
+        - В файле системы нарушен синтаксис YAML.
+        - Исправьте указанную строку.
+    MM-SYSTEM-WORD:
+      en:
+        - A system file contains an unknown keyword.
+        - Use one of the listed keywords.
+      ru:
+        - В файле системы неизвестное ключевое слово.
+        - Используйте одно из перечисленных в сообщении.
+    MM-SYSTEM-RULE:
+      en:
+        - A system file is inconsistent or incomplete.
+        - Fix the file. The message describes the error and the valid values.
+      ru:
+        - Файл системы неполон или содержит несовместимые параметры.
+        - Исправьте файл. Ошибка и допустимые значения указаны в сообщении.
+    MM-SYSTEM-TRY:
+      en:
+        - '`system try --write` was blocked, because a running medmost would synchronize the test record or the environment is production.'
+        - Run `medmost pause` first. In production, confirm with `--yes`.
+      ru:
+        - 'Команда `system try --write` отклонена: работающий medmost передал бы тестовую запись, либо среда промышленная.'
+        - Сначала выполните `medmost pause`. В промышленной среде подтвердите запуск параметром `--yes`.
+    MM-SYSTEM-UNKNOWN:
+      en:
+        - '`systems.toml` specifies a system that has no system file.'
+        - Use one of the listed systems, or add a file to `systems/`.
+      ru:
+        - В `systems.toml` указана система, для которой нет файла.
+        - Выберите систему из списка в сообщении или добавьте файл в `systems/`.
+
+commands:
+  title:
+    en: Commands
+    ru: Команды
+  codes:
+    MM-CLI-USAGE:
+      en:
+        - The command line is invalid.
+        - Follow the message, or run the command with `--help`.
+      ru:
+        - Ошибка в командной строке.
+        - Следуйте сообщению или запустите команду с `--help`.
+    MM-CLI-FILE:
+      en:
+        - A file cannot be read or has unexpected content.
+        - Check its name, permissions and columns.
+      ru:
+        - Файл не читается или имеет неверное содержимое.
+        - Проверьте имя файла, права доступа и столбцы.
+    MM-CLI-KEY:
+      en:
+        - The file is not a journal public key.
+        - Use the output of `medmost journal key`.
+      ru:
+        - Файл не содержит открытого ключа журнала.
+        - Используйте вывод `medmost journal key`.
+    MM-CLI-OPENSSL:
+      en:
+        - Verifying timestamps requires `openssl`, which is not installed.
+        - Install it, or omit `--authority`.
+      ru:
+        - Для проверки меток времени нужен `openssl`, но он не установлен.
+        - Установите его или уберите `--authority`.
+    MM-CLI-KIND:
+      en:
+        - Unknown data type.
+        - Use one of the listed data types.
+      ru:
+        - Неизвестный тип данных.
+        - Выберите тип из списка в сообщении.
+    MM-CLI-ROLES:
+      en:
+        - Unknown role for `medmost worker`.
+        - Use the listed roles.
+      ru:
+        - Неизвестная роль для `medmost worker`.
+        - Выберите роли из списка в сообщении.
+    MM-CLI-NOCONFLICT:
+      en:
+        - No conflict has this ID.
+        - Find the ID with `medmost conflicts list`.
+      ru:
+        - Конфликт с таким номером не найден.
+        - Найдите номер командой `medmost conflicts list`.
+    MM-CLI-SIZE:
+      en:
+        - A command sent to the running process, or its response, exceeds 64 MB.
+        - Split the data, or stop medmost and run the command again.
+      ru:
+        - Размер команды работающему процессу или ответа на неё превышает 64 МБ.
+        - Разделите данные на части или остановите medmost и повторите команду.
+    MM-CLI-SEARCH:
+      en:
+        - No record matches the search.
+        - Search by policy number (16 digits, or 9 for a temporary certificate), SNILS (11 digits with a valid checksum), a system's record ID, or a number from a list.
+      ru:
+        - Запись не найдена.
+        - Укажите номер полиса (16 цифр, у временного свидетельства 9), СНИЛС (11 цифр с верным контрольным числом), идентификатор записи в системе или номер из списка.
+    MM-CLI-SIDE:
+      en:
+        - Unknown side.
+        - Use `gosuslugi` or `emias`.
+      ru:
+        - Неизвестная сторона.
+        - Укажите `gosuslugi` или `emias`.
+    MM-CLI-NOPAIR:
+      en:
+        - No pair has this key.
+        - Check the key. Use canonical values and join the parts with `|`.
+      ru:
+        - Пара с таким ключом не найдена.
+        - 'Проверьте ключ: значения указываются в каноническом формате и разделяются знаком `|`.'
+    MM-CLI-NOTHELD:
+      en:
+        - No pair with this key is held.
+        - There is nothing to release.
+      ru:
+        - Задержанных пар с таким ключом нет.
+        - Действий не требуется.
+    MM-CLI-TWINS:
+      en:
+        - A system still contains duplicate records.
+        - Delete the extra record in that system. Then run `medmost sync` and repeat `medmost pairs release`.
+      ru:
+        - В системе по-прежнему есть дубли.
+        - Удалите лишнюю запись в самой системе, выполните `medmost sync` и повторите `medmost pairs release`.
+    MM-CLI-RESOLVE:
+      en:
+        - The command does not specify how to resolve the conflict.
+        - Add `--take gosuslugi`, `--take emias` or `--set FIELD=VALUE`.
+      ru:
+        - Не указано, как разрешить конфликт.
+        - Добавьте `--take gosuslugi`, `--take emias` или `--set ПОЛЕ=ЗНАЧЕНИЕ`.
+    MM-CLI-DEAD:
+      en:
+        - No failed delivery has this ID.
+        - Find the ID with `medmost dead list`.
+      ru:
+        - Недоставленная запись с таким номером не найдена.
+        - Найдите номер командой `medmost dead list`.
+    MM-CLI-BACKUP:
+      en:
+        - The file is not a backup or is corrupted.
+        - Use another backup.
+      ru:
+        - Файл повреждён или не является резервной копией.
+        - Используйте другую резервную копию.
+    MM-CLI-PORTS:
+      en:
+        - '`DEMO_PORTS` must contain three ports.'
+        - For example, set `DEMO_PORTS=8900,8901,8902`.
+      ru:
+        - В `DEMO_PORTS` должно быть три порта.
+        - Например, задайте `DEMO_PORTS=8900,8901,8902`.
+    MM-CLI-OPERATION:
+      en:
+        - The running process does not support this operation or argument, because it is a different version.
+        - Restart medmost.
+      ru:
+        - Работающий процесс не поддерживает операцию или аргумент, так как у него другая версия.
+        - Перезапустите medmost.
+    MM-DEMO-STAND:
+      en:
+        - The simulator failed to start.
+        - Free its ports, or set `DEMO_PORTS`.
+      ru:
+        - Не удалось запустить стенд.
+        - Освободите порты или задайте `DEMO_PORTS`.
+    MM-DEMO-FOLDER:
+      en:
+        - The demo's `--folder` directory contains files that the demo did not create, or the `--fhir-data` directory has no FHIR data.
+        - Choose another directory. The demo deletes the contents of `--folder`.
+      ru:
+        - В каталоге, заданном через `--folder`, есть файлы, которых демонстрация не создавала, или в каталоге `--fhir-data` нет данных FHIR.
+        - Укажите другой каталог. Содержимое `--folder` демонстрация удаляет.
+    MM-CLI-CROSSWALK:
+      en:
+        - Unknown crosswalk.
+        - Use one of the listed names.
+      ru:
+        - Неизвестная таблица кодов.
+        - Выберите имя из списка в сообщении.
+    MM-CLI-DRIFT:
+      en:
+        - No format change has this ID.
+        - Find the ID with `medmost mapping drift`.
+      ru:
+        - Изменение формата с таким номером не найдено.
+        - Найдите номер командой `medmost mapping drift`.
+    MM-LIMIT-VALUE:
+      en:
+        - The value is invalid for this limit.
+        - Use a value that the message allows.
+      ru:
+        - Недопустимое значение лимита.
+        - Задайте допустимое значение из сообщения.
+    MM-PAUSE-END:
+      en:
+        - The pause duration is out of range.
+        - Specify 1 minute to 30 days, or omit the duration to pause until you resume.
+      ru:
+        - Недопустимая длительность паузы.
+        - Укажите от 1 минуты до 30 суток. Пауза без срока действует, пока её не снимут.
+    MM-LIMIT-NONE:
+      en:
+        - There is no override to remove. The configured limits already apply.
+        - No action is required.
+      ru:
+        - 'Лимиты не переопределены: уже действуют значения из настроек.'
+        - Действий не требуется.
+    MM-CLI-BRAKE:
+      en:
+        - No active safety stop has this ID, or it does not hold the specified changes.
+        - Check with `medmost brakes list` and `medmost brakes show`.
+      ru:
+        - Защитная остановка с таким номером не найдена или не задерживает указанные изменения.
+        - Проверьте номера командами `medmost brakes list` и `medmost brakes show`.
+    MM-BRAKE-WHY:
+      en:
+        - Releasing a safety stop in the console requires a reason.
+        - Enter the reason. It is stored in the journal.
+      ru:
+        - Чтобы снять защитную остановку в веб-консоли, нужна причина.
+        - Укажите причину. Она сохранится в журнале аудита.
+    MM-CLI-STATE:
+      en:
+        - The command does not support this database type (SQLite or PostgreSQL).
+        - See [PostgreSQL](postgresql.md).
+      ru:
+        - Команда не работает с базой данных этого типа (SQLite или PostgreSQL).
+        - См. [PostgreSQL](postgresql.md).
+
+rollout:
+  title:
+    en: Registration, acceptance tests and rollout
+    ru: Регистрация, испытания и поэтапный запуск
+  codes:
+    MM-ACPT-RUNNING:
+      en:
+        - Acceptance tests cannot run while medmost is sending records.
+        - Run `medmost pause`, then retry.
+      ru:
+        - Приёмочные испытания нельзя запустить, пока medmost отправляет записи.
+        - Выполните `medmost pause` и повторите запуск.
+    MM-ACPT-LATER:
+      en:
+        - The system deferred its response to a test record.
+        - The result arrives asynchronously. Run the tests again.
+      ru:
+        - Система отложила обработку тестовой записи.
+        - Результат придёт асинхронно. Повторите испытания.
+    MM-ACPT-CUT:
+      en:
+        - An acceptance test interrupted the connection deliberately.
+        - No action is required.
+      ru:
+        - Соединение намеренно прервано в ходе испытаний.
+        - Действий не требуется.
+    MM-ACC-ANSWER:
+      en:
+        - A value for `medmost access` is invalid.
+        - Correct it as the message describes. You can pass a secret as `file:…` or `env:…`.
+      ru:
+        - Недопустимое значение для `medmost access`.
+        - Исправьте его по тексту ошибки. Секрет можно передать как `file:…` или `env:…`.
+    MM-ACC-KEY:
+      en:
+        - The signing key or certificate request cannot be created.
+        - Install the GOST engine, or provide your own key.
+      ru:
+        - Не удалось создать ключ подписи или запрос на сертификат.
+        - Установите модуль ГОСТ или укажите собственный ключ.
+    MM-ACC-CERTIFICATE:
+      en:
+        - The certificate does not match your key or your organization.
+        - Have the certificate authority issue it from `access/gosuslugi.request.pem`.
+      ru:
+        - Сертификат выпущен на другой ключ или другую организацию.
+        - Закажите в удостоверяющем центре сертификат по запросу `access/gosuslugi.request.pem`.
+    MM-ACC-STAND:
+      en:
+        - '`--register` is unavailable.'
+        - Use it only with the simulator. The message lists what is missing.
+      ru:
+        - Параметр `--register` недоступен.
+        - Он работает только со стендом. Недостающие данные указаны в сообщении.
+    MM-ACC-REFUSED:
+      en:
+        - The system rejected the registration.
+        - Fix the reported problem and retry.
+      ru:
+        - Система отклонила регистрацию.
+        - Устраните указанную причину и повторите.
+    MM-ACC-UNREACHABLE:
+      en:
+        - The registration endpoint is not responding.
+        - Check the URL and that the simulator is running, then retry.
+      ru:
+        - Адрес регистрации не отвечает.
+        - Проверьте адрес, убедитесь, что стенд запущен, и повторите.
+    MM-AUDIT-REPORT:
+      en:
+        - The report cannot be written, or its format is unknown.
+        - Specify an .html, .xlsx or .json file in a writable directory.
+      ru:
+        - Не удалось записать отчёт, или его формат неизвестен.
+        - Укажите файл .html, .xlsx или .json в каталоге, доступном для записи.
+    MM-RUN-NONE:
+      en:
+        - No audit, dry run or migration has this ID.
+        - Find the ID with `medmost runs list`.
+      ru:
+        - Сверка, план или миграция с таким номером не найдены.
+        - Найдите номер командой `medmost runs list`.
+    MM-RUN-SIGN:
+      en:
+        - The run is unfinished or already signed.
+        - Check its state with `medmost runs list`.
+      ru:
+        - Запуск не завершён или уже подписан.
+        - Проверьте его состояние командой `medmost runs list`.
+    MM-CLI-RUN:
+      en:
+        - Unknown run type.
+        - Use `audit`, `plan` or `migration`.
+      ru:
+        - Неизвестный тип запуска.
+        - Укажите `audit`, `plan` или `migration`.
+    MM-CLI-DAY:
+      en:
+        - The date is invalid.
+        - Use the format `2026-12-24`.
+      ru:
+        - Неверная дата.
+        - Используйте формат `2026-12-24`.
+    MM-STAGE:
+      en:
+        - Unknown stage.
+        - Use one of the listed stages.
+      ru:
+        - Неизвестный этап.
+        - Выберите этап из списка в сообщении.
+    MM-STAGE-NONE:
+      en:
+        - No stage change has been proposed for the data type.
+        - Run `medmost stage set` first.
+      ru:
+        - Смена этапа для этого типа данных не предложена.
+        - Сначала выполните `medmost stage set`.
+    MM-STAGE-SAME:
+      en:
+        - A user cannot approve their own stage change.
+        - Have another user run `medmost stage approve`.
+      ru:
+        - Нельзя утвердить собственное предложение о смене этапа.
+        - Команду `medmost stage approve` должен выполнить другой пользователь.
+    MM-GATE-SHUT:
+      en:
+        - The data type does not satisfy the promotion criteria yet.
+        - The message lists the failed [criteria](going-live.md#promotion-criteria).
+      ru:
+        - Для типа данных ещё не выполнены условия перехода.
+        - Невыполненные [условия](going-live.md#условия-перехода) перечислены в сообщении.
+    MM-GATE-STEP:
+      en:
+        - The rollout percentage must increase one step at a time.
+        - Use the suggested stage.
+      ru:
+        - Долю записей можно увеличивать только на один шаг.
+        - Выберите этап, указанный в сообщении.
+    MM-ENTRY-NONE:
+      en:
+        - The comparison does not exist or needs no review.
+        - Find the ID with `medmost entries list`.
+      ru:
+        - Сравнение не найдено или не требует проверки.
+        - Найдите номер командой `medmost entries list`.
+    MM-ENTRY-VERDICT:
+      en:
+        - Unknown verdict.
+        - Use one of the listed verdicts.
+      ru:
+        - Неизвестный вариант решения.
+        - Выберите вариант из списка в сообщении.
+    MM-ENTRY-NUMBER:
+      en:
+        - The policy number is invalid.
+        - Enter 16 digits, or 9 for a temporary certificate.
+      ru:
+        - Неверный номер полиса.
+        - Введите 16 цифр, для временного свидетельства — 9.
+    MM-ENTRY-BY:
+      en:
+        - Statistics cannot be grouped by this key.
+        - Use one of the listed keys.
+      ru:
+        - Статистику нельзя сгруппировать по этому признаку.
+        - Выберите признак из списка в сообщении.
+    MM-ENTRY-FILE:
+      en:
+        - The list cannot be written to this path.
+        - Specify an .xlsx file in an existing directory.
+      ru:
+        - Не удалось записать список в файл.
+        - Укажите файл .xlsx в существующем каталоге.
+
+linking:
+  title:
+    en: Linking and consent
+    ru: Подключение полиса и согласие
+  codes:
+    MM-LINK-NONE:
+      en:
+        - No active link has this ID.
+        - Find the ID with `medmost link list`.
+      ru:
+        - Действующее подключение с таким номером не найдено.
+        - Найдите номер командой `medmost link list`.
+    MM-LINK-TAKEN:
+      en:
+        - The policy or account is already linked.
+        - Run `medmost link revoke` first.
+      ru:
+        - Полис или учётная запись уже подключены.
+        - Сначала выполните `medmost link revoke`.
+    MM-LINK-STATE:
+      en:
+        - Unknown link state.
+        - Use one of the listed states.
+      ru:
+        - Неизвестное состояние подключения.
+        - Выберите состояние из списка в сообщении.
+    MM-LINK-POLICY:
+      en:
+        - The policy number is invalid, or a spreadsheet rounded it.
+        - Enter 16 digits, or 9 for a temporary certificate. Format the column as text.
+      ru:
+        - Номер полиса неверен или округлён табличным редактором.
+        - Введите 16 цифр, для временного свидетельства — 9. Задайте столбцу текстовый формат.
+    MM-LINK-ROW:
+      en:
+        - A row has more cells than the header, is missing required cells, or is hidden in the workbook.
+        - Quote any text that contains a comma or semicolon. Clear the workbook's filter.
+      ru:
+        - В строке больше ячеек, чем в заголовке, нет обязательных ячеек, или строка скрыта.
+        - Заключите в кавычки текст с запятой или точкой с запятой. Снимите фильтр в книге.
+    MM-LINK-ACCOUNT:
+      en:
+        - The ESIA account ID is not numeric.
+        - Fix the row.
+      ru:
+        - Номер учётной записи ЕСИА должен состоять из цифр.
+        - Исправьте строку.
+    MM-LINK-BORN:
+      en:
+        - The birth date is invalid, or its year is ambiguous.
+        - Use the format DD.MM.YYYY.
+      ru:
+        - Дата рождения неверна, или по ней нельзя определить год.
+        - Используйте формат ДД.ММ.ГГГГ.
+    MM-LINK-PERSON:
+      en:
+        - The policy is not in EMIAS or belongs to another patient.
+        - Compare the consent form with the policy. Reenter any digits that a spreadsheet rounded.
+      ru:
+        - Полис не найден в ЕМИАС или принадлежит другому пациенту.
+        - Сверьте бланк согласия с полисом. Цифры, округлённые табличным редактором, введите заново.
+    MM-LINK-UNTRUSTED:
+      en:
+        - The Gosuslugi account is not verified.
+        - The citizen must verify it through a bank or a public services center (MFC).
+      ru:
+        - Учётная запись Госуслуг не подтверждена.
+        - Гражданину нужно подтвердить её через банк или МФЦ.
+    MM-LINK-DECLINED:
+      en:
+        - The citizen did not allow ESIA to share their data.
+        - Sign in again and grant access.
+      ru:
+        - Гражданин не разрешил ЕСИА передать данные.
+        - Войдите снова и предоставьте доступ.
+    MM-LINK-ESIA:
+      en:
+        - ESIA rejected the sign-in. The message includes ESIA's code.
+        - Sign in again. If it fails for all users, run `medmost check` and check the certificate.
+      ru:
+        - ЕСИА отклонила вход. Её код указан в сообщении.
+        - Войдите снова. Если ошибка возникает у всех, выполните `medmost check` и проверьте срок действия сертификата.
+    MM-LINK-TOKEN:
+      en:
+        - The sign-in token was not signed by ESIA, was issued for another client, or has expired.
+        - Sign in again. If it fails for all users, check `esia_issuer` and the clock.
+      ru:
+        - Токен входа подписан не ЕСИА, выдан другому получателю или просрочен.
+        - Войдите снова. Если ошибка возникает у всех, проверьте `esia_issuer` и системное время.
+    MM-LINK-SESSION:
+      en:
+        - The sign-in at `/link` has expired or was started in another window.
+        - Sign in again.
+      ru:
+        - Сеанс на странице `/link` истёк или начат в другом окне.
+        - Войдите снова.
+    MM-LINK-FORM:
+      en:
+        - The form at `/link` has expired or belongs to another session.
+        - Reload the page.
+      ru:
+        - Форма на странице `/link` устарела или относится к другому сеансу.
+        - Откройте страницу заново.
+    MM-LINK-CONSENT:
+      en:
+        - 'There is no valid consent: the cell or file is empty, the text denies, withdraws or postpones consent, the checkbox is cleared, or the consent text has changed.'
+        - Enter the consent. At `/link`, read the text and select the checkbox again.
+      ru:
+        - 'Нет действующего согласия: ячейка или файл пусты, в тексте отказ, отзыв или отсрочка, не установлен флажок либо изменился текст согласия.'
+        - Укажите согласие. На странице `/link` прочитайте текст и снова установите флажок.
+    MM-LINK-SUSPENDED:
+      en:
+        - a link is suspended, or a confirmation cannot resume it
+        - '[suspended links](linking.md#suspended-links)'
+      ru:
+        - подключение приостановлено, или подтверждение не может его возобновить
+        - '[приостановленные подключения](linking.md#приостановленные-подключения)'
+    MM-LINK-AGE:
+      en:
+        - the patient is too young to consent, or too old for a representative's consent
+        - '[obtain the right person''s consent](linking.md#age-and-death)'
+      ru:
+        - пациент слишком мал для собственного согласия или слишком взрослый для согласия представителя
+        - '[получите нужное согласие](linking.md#возраст-и-смерть)'
+    MM-LINK-NUMBER-REUSED:
+      en:
+        - a policy number has passed to another patient, and the records under it are held
+        - '[have the clinic correct the records](linking.md#who-a-link-belongs-to)'
+      ru:
+        - номер полиса перешёл к другому пациенту, записи под ним задержаны
+        - '[попросите клинику исправить записи](linking.md#кому-принадлежит-подключение)'
+    MM-LINK-POLICY-DROPPED:
+      en:
+        - a link no longer covers an additional policy, because it may be another patient's
+        - check the records that were sent under that policy, and decide whether to report an incident
+      ru:
+        - 'подключение больше не распространяется на дополнительный полис: он может быть чужим'
+        - проверьте записи, переданные по этому полису, и решите, сообщать ли об инциденте
+    MM-LINK-NOT-CONFIRMED:
+      en:
+        - The policy could not be verified. The reason is hidden from the citizen.
+        - The citizen should check their policy details. An operator can find the reason in the log.
+      ru:
+        - Не удалось подтвердить полис. Гражданину причина не сообщается.
+        - Гражданину нужно проверить данные полиса. Оператор найдёт причину в журнале работы.
+    MM-LINK-OTHER:
+      en:
+        - The citizen has already linked another policy.
+        - Revoke that link first.
+      ru:
+        - У гражданина уже подключён другой полис.
+        - Сначала отключите его.
+    MM-LINK-ATTEMPTS:
+      en:
+        - The account had five failed attempts within an hour.
+        - Wait an hour, or contact support.
+      ru:
+        - Пять неудачных попыток за час с одной учётной записи.
+        - Подождите час или обратитесь в поддержку.
+    MM-LINK-CROWDED:
+      en:
+        - There are too many concurrent sign-ins.
+        - Retry in a minute.
+      ru:
+        - Слишком много одновременных входов.
+        - Повторите через минуту.
+    MM-LINK-CLOSED:
+      en:
+        - The `/link` page is disabled.
+        - Set `legal.operator` and start `medmost run`.
+      ru:
+        - Страница `/link` отключена.
+        - Задайте `legal.operator` и запустите `medmost run`.
+    MM-LINK-LATER:
+      en:
+        - Gosuslugi, EMIAS or the signing program is unavailable.
+        - Retry in a few minutes. Check `medmost status`.
+      ru:
+        - Недоступны Госуслуги, ЕМИАС или программа подписи.
+        - Повторите через несколько минут. Проверьте `medmost status`.
+
+conflicts:
+  title:
+    en: Conflicts and bulk actions
+    ru: Конфликты и массовые действия
+  codes:
+    MM-CONFLICT-GONE:
+      en:
+        - No open conflict has this ID.
+        - Find the ID with `medmost conflicts list`.
+      ru:
+        - Открытый конфликт с таким номером не найден.
+        - Найдите номер командой `medmost conflicts list`.
+    MM-CONFLICT-STALE:
+      en:
+        - The record has changed since you viewed it, or the previous value can no longer be restored.
+        - Review the conflict again and resolve it under its new ID.
+      ru:
+        - Запись изменилась после просмотра, или прежнее значение уже нельзя восстановить.
+        - Откройте конфликт заново и разрешите его под новым номером.
+    MM-CONFLICT-OVER:
+      en:
+        - The decision has already been sent and cannot be undone.
+        - Select *Restore a previous value* on the conflict's page.
+      ru:
+        - Решение уже отправлено, отменить его нельзя.
+        - Нажмите «Вернуть прежнее значение» на странице конфликта.
+    MM-RECORD-TAKEN:
+      en:
+        - The record is assigned to another user.
+        - Contact that user, or select *Take over* and then decide.
+      ru:
+        - Запись взял в работу другой пользователь.
+        - Свяжитесь с ним или нажмите «Взять себе» и примите решение.
+    MM-CONFLICT-FIELD:
+      en:
+        - The conflict concerns another field or the entire record.
+        - Use the field in the message. For an entire record, use `--take`.
+      ru:
+        - Конфликт относится к другому полю или к записи целиком.
+        - Укажите поле из сообщения. Для записи целиком используйте `--take`.
+    MM-CLI-EXPORT:
+      en:
+        - This list cannot be exported.
+        - Choose one of the lists in the message.
+      ru:
+        - Этот список нельзя выгрузить.
+        - Выберите один из перечисленных в сообщении.
+    MM-BULK-ACT:
+      en:
+        - The bulk action is unknown, or its decision is missing or invalid.
+        - Specify one of the listed actions and one decision.
+      ru:
+        - Массовое действие неизвестно, либо для него не указано допустимое решение.
+        - Укажите действие и одно решение из списка в сообщении.
+    MM-BULK-NOTHING:
+      en:
+        - No records match the filter.
+        - Change the filter. The records may already be resolved.
+      ru:
+        - Нет записей, соответствующих фильтру.
+        - Измените фильтр. Возможно, записи уже обработаны.
+    MM-BULK-NONE:
+      en:
+        - No proposal has this ID.
+        - Check the list of proposals.
+      ru:
+        - Предложение с таким номером не найдено.
+        - Проверьте список предложений.
+    MM-BULK-STALE:
+      en:
+        - Many more records have been deleted since the release was proposed.
+        - Withdraw the proposal, review the changes and create a new one.
+      ru:
+        - После предложения снять остановку удалено намного больше записей.
+        - Отзовите предложение, проверьте изменения и создайте новое.
+    MM-BULK-OVER:
+      en:
+        - The proposal has already been executed, withdrawn or undone.
+        - Create a new proposal.
+      ru:
+        - Предложение уже выполнено, отозвано или отменено.
+        - Создайте новое предложение.
+    MM-BULK-ERASED:
+      en:
+        - The proposal's decision was erased with a patient's data.
+        - Withdraw the proposal and create a new one.
+      ru:
+        - Решение из предложения уничтожено вместе с данными одного из пациентов.
+        - Отзовите предложение и создайте новое.
+    MM-BULK-SAME:
+      en:
+        - A user cannot approve their own bulk action.
+        - Have another shift lead approve it.
+      ru:
+        - Нельзя утвердить собственное массовое действие.
+        - Обратитесь к другому старшему смены.
+
+documents:
+  title:
+    en: Documents and REMD
+    ru: Документы и РЭМД
+  codes:
+    MM-DICT-FILE:
+      en:
+        - The file is not an official dictionary or is incomplete.
+        - Fix the reported problem, or use the registry's original file. See [Official dictionaries](documents.md#official-dictionaries).
+      ru:
+        - Файл не является официальным справочником или неполон.
+        - Исправьте указанную ошибку или загрузите исходный файл из реестра НСИ. См. [«Официальные справочники»](documents.md#официальные-справочники).
+    MM-DOC-CANCEL:
+      en:
+        - The record of a registered document was deleted, or was canceled and the document format cannot express that.
+        - Request that the REMD operator withdraw the document.
+      ru:
+        - Запись зарегистрированного документа удалена либо отменена, а формат документа не позволяет отразить отмену.
+        - Попросите оператора РЭМД отозвать документ.
+    MM-DOC-CHANGED:
+      en:
+        - The document no longer needs a signature, because it is signed or its record has changed.
+        - Find the current document with `medmost documents list`.
+      ru:
+        - 'Документ больше не ожидает подписи: он подписан, или его запись изменилась.'
+        - Найдите актуальный документ командой `medmost documents list`.
+    MM-DOC-CONSENT:
+      en:
+        - The document's file is unavailable because the patient withdrew consent.
+        - No action is required. A new consent [restores access](documents.md#withdrawn-consent).
+      ru:
+        - Файл документа недоступен, так как пациент отозвал согласие.
+        - Действий не требуется. Новое согласие [восстановит доступ](documents.md#отозванное-согласие).
+    MM-DOC-EDITION:
+      en:
+        - The edition has no template, or REMD no longer accepts it.
+        - Choose another edition in `gosuslugi.remd.editions`, or load the current dictionary 1.2.643.5.1.13.13.11.1520.
+      ru:
+        - Для редакции нет шаблона, или РЭМД её больше не принимает.
+        - Выберите другую редакцию в `gosuslugi.remd.editions` или загрузите актуальный справочник 1.2.643.5.1.13.13.11.1520.
+    MM-DOC-EMIAS:
+      en:
+        - EMIAS is configured to provide signed documents, but its adapter class does not support that.
+        - Remove `gosuslugi.remd.documents`, or add a `signed_file` method to the class.
+      ru:
+        - Настроено получение подписанных документов из ЕМИАС, но класс адаптера его не поддерживает.
+        - Удалите `gosuslugi.remd.documents` или добавьте в класс метод `signed_file`.
+    MM-DOC-FILE:
+      en:
+        - A document from EMIAS is not a structured medical document (SEMD), or its edition has no template.
+        - Fix the document in EMIAS, or add the [edition](documents.md#templates).
+      ru:
+        - Документ из ЕМИАС не является СЭМД, или для его редакции нет шаблона.
+        - Исправьте документ в ЕМИАС или добавьте [редакцию](documents.md#шаблоны).
+    MM-DOC-FIELD:
+      en:
+        - A value that the document requires is missing, or a code is not in the dictionary.
+        - Fix the record in EMIAS, or load the current dictionary.
+      ru:
+        - В записи нет значения, обязательного для документа, или код отсутствует в справочнике.
+        - Исправьте запись в ЕМИАС или загрузите актуальную версию справочника.
+    MM-DOC-GONE:
+      en:
+        - No document has this ID.
+        - Find the ID with `medmost documents list`.
+      ru:
+        - Документ с таким номером не найден.
+        - Найдите номер командой `medmost documents list`.
+    MM-DOC-NONE:
+      en:
+        - No document is created for this record.
+        - Choose a linked patient's result or vaccination.
+      ru:
+        - Для этой записи документ не формируется.
+        - Выберите результат исследования или прививку подключённого пациента.
+    MM-DOC-PAIR:
+      en:
+        - The document's record no longer exists.
+        - No action is required. The delivery ends automatically.
+      ru:
+        - Записи, по которой создан документ, больше нет.
+        - Действий не требуется. Доставка завершится автоматически.
+    MM-DOC-SIGNATURE:
+      en:
+        - The signature does not match this doctor or this file.
+        - Follow the message and sign again.
+      ru:
+        - Подпись не соответствует врачу или файлу.
+        - Выполните указания из сообщения и подпишите документ заново.
+    MM-DOC-BATCH:
+      en:
+        - A batch has no files, or more than 100.
+        - Select 1 to 100 documents or signatures.
+      ru:
+        - В пакете нет файлов или их больше 100.
+        - Выберите от 1 до 100 документов или подписей.
+    MM-DOC-STATE:
+      en:
+        - Unknown document state.
+        - Use one of the listed states.
+      ru:
+        - Неизвестное состояние документа.
+        - Выберите состояние из списка в сообщении.
+    MM-DOC-TEMPLATE:
+      en:
+        - The document template is invalid.
+        - Fix the reported file in `documents/`. See [Templates](documents.md#templates).
+      ru:
+        - Ошибка в шаблоне документа.
+        - Исправьте указанный файл в `documents/`. См. [«Шаблоны»](documents.md#шаблоны).
+    MM-REMD-LATER:
+      en:
+        - REMD temporarily cannot accept the document.
+        - medmost retries automatically.
+      ru:
+        - РЭМД временно не может принять документ.
+        - Отправка будет повторена автоматически.
+    MM-REMD-PATIENT:
+      en:
+        - The patient's details do not match those in REMD.
+        - Compare the policy, SNILS, name and birth date in EMIAS with the patient's documents.
+      ru:
+        - Данные пациента не совпадают с данными РЭМД.
+        - Сверьте полис, СНИЛС, ФИО и дату рождения в ЕМИАС с документами пациента.
+    MM-REMD-DOCTOR:
+      en:
+        - The doctor's details do not match those in REMD.
+        - Compare the SNILS, name and position with the federal register of medical workers (FRMR).
+      ru:
+        - Данные врача не совпадают с данными РЭМД.
+        - Сверьте СНИЛС, ФИО и должность с ФРМР.
+    MM-REMD-SIGNATURE:
+      en:
+        - REMD rejected a signature.
+        - Check the certificate and sign again.
+      ru:
+        - РЭМД отклонил подпись.
+        - Проверьте сертификат и подпишите документ заново.
+    MM-REMD-ORGANIZATION:
+      en:
+        - REMD does not accept documents from this organization or department.
+        - Fix its registration in REMD and the federal register of medical organizations (FRMO). Its [pending documents](documents.md#registration) then resume automatically.
+      ru:
+        - РЭМД не принимает документы этой организации или подразделения.
+        - Исправьте регистрацию в ФРМО и РЭМД. [Ожидающие документы](documents.md#регистрация) будут отправлены автоматически.
+    MM-REMD-CONTENT:
+      en:
+        - REMD found an error in the document.
+        - Fix the record, [template](documents.md#templates) or dictionary that REMD's message identifies.
+      ru:
+        - РЭМД обнаружил ошибку в документе.
+        - Исправьте запись, [шаблон](documents.md#шаблоны) или справочник по тексту отказа.
+    MM-REMD-VERSION:
+      en:
+        - REMD already has a different document with this version number.
+        - medmost creates the next version, which the doctor must sign.
+      ru:
+        - В РЭМД уже есть другой документ с этим номером версии.
+        - medmost сформирует следующую версию, её должен подписать врач.
+    MM-REMD-OTHER:
+      en:
+        - REMD returned a code that is not in `remd-errors.csv` or does not apply to these documents.
+        - Follow REMD's message, or contact its operator. Add a new code to [the table](documents.md#registration).
+      ru:
+        - РЭМД вернул код, которого нет в `remd-errors.csv` или который не относится к таким документам.
+        - Следуйте тексту отказа или обратитесь к оператору РЭМД. Новый код добавьте в [таблицу](documents.md#регистрация).
+
+database:
+  title:
+    en: Database, keys and journal
+    ru: База данных, ключи и журнал аудита
+  codes:
+    MM-STATE-BUSY:
+      en:
+        - Another medmost process has locked the database.
+        - Stop it or let it finish. If it is upgrading a large database, retry later.
+      ru:
+        - База данных занята другим процессом medmost.
+        - Остановите его или дождитесь завершения. Если он обновляет большую базу, повторите команду позже.
+    MM-STATE-SHARED:
+      en:
+        - '`medmost worker` does not support SQLite.'
+        - Set `state.url` to a PostgreSQL database, or use `medmost run`.
+      ru:
+        - '`medmost worker` не работает с SQLite.'
+        - Укажите PostgreSQL в `state.url` или используйте `medmost run`.
+    MM-STATE-DAMAGED:
+      en:
+        - The database or a stored record is corrupted.
+        - '[Restore the database](recovery.md#8-the-state-is-damaged-or-lost).'
+      ru:
+        - Повреждена база данных или запись в ней.
+        - '[Восстановите базу данных](recovery.md#8-база-состояния-повреждена-или-потеряна).'
+    MM-STATE-WRITE:
+      en:
+        - The database cannot be read or written.
+        - Follow the message, which gives the file, its owner and a `chown` command. Also check for a [full disk](recovery.md#12-the-disk-is-full).
+      ru:
+        - Ошибка чтения или записи базы данных.
+        - 'Следуйте сообщению: в нём указаны файл, его владелец и команда `chown`. Проверьте также [место на диске](recovery.md#12-кончилось-место-на-диске).'
+    MM-STATE-NEWER:
+      en:
+        - A newer version of medmost created or upgraded the database.
+        - Upgrade medmost, or [roll back](deployment.md#backup-restore-upgrade-and-rollback) to the backup from before the upgrade.
+      ru:
+        - База данных создана или обновлена более новой версией medmost.
+        - Обновите medmost или выполните [откат](deployment.md#резервное-копирование-восстановление-обновление-и-откат) к резервной копии, созданной до обновления.
+    MM-STATE-BACKUP:
+      en:
+        - The backup cannot be written.
+        - Check free space and permissions at the destination.
+      ru:
+        - Не удалось записать резервную копию.
+        - Проверьте свободное место и права на каталог назначения.
+    MM-STATE-ENVIRONMENT:
+      en:
+        - The database was created for another environment.
+        - Use a separate configuration directory and database for each environment.
+      ru:
+        - База данных создана для другой среды.
+        - Используйте для каждой среды отдельные каталог настроек и базу данных.
+    MM-STATE-SERVER:
+      en:
+        - The PostgreSQL server is not responding or denies access. medmost waits 30 seconds, then exits. Stored data is preserved.
+        - Check the server, `state.url` and `state.password`.
+      ru:
+        - Сервер PostgreSQL не отвечает или отказывает в доступе. medmost ждёт 30 секунд и завершается. Данные сохраняются.
+        - Проверьте сервер, `state.url` и `state.password`.
+    MM-STATE-CONTENDED:
+      en:
+        - Other transactions have locked rows in PostgreSQL for too long.
+        - Find the open transaction in `pg_stat_activity`.
+      ru:
+        - Строки в PostgreSQL слишком долго заблокированы другими транзакциями.
+        - Найдите открытую транзакцию в `pg_stat_activity`.
+    MM-STATE-COMMIT:
+      en:
+        - The connection was lost during a commit, and the server cannot report the result.
+        - Restart medmost. If the server was replaced by a copy, [reconcile first](postgresql.md).
+      ru:
+        - Соединение прервалось при фиксации транзакции, и сервер не может сообщить её результат.
+        - Перезапустите medmost. Если сервер заменён копией, сначала [выполните сверку](postgresql.md).
+    MM-STATE-ROLLBACK:
+      en:
+        - After a reconnect, the PostgreSQL server is a different one or is missing the latest commits.
+        - Restart medmost, then follow the [database rollback procedure](recovery.md#16-the-database-went-back-in-time).
+      ru:
+        - После переподключения сервер PostgreSQL оказался другим или без последних транзакций.
+        - Перезапустите medmost и выполните [действия при откате базы данных](recovery.md#16-база-вернулась-в-прошлое).
+    MM-STATE-ENCODING:
+      en:
+        - The PostgreSQL database encoding is not UTF8.
+        - Recreate the database with `createdb --encoding=UTF8 --template=template0`.
+      ru:
+        - Кодировка базы PostgreSQL отличается от UTF8.
+        - 'Создайте базу заново: `createdb --encoding=UTF8 --template=template0`.'
+    MM-STATE-NAME:
+      en:
+        - The connection was lost, and another process took this process's name.
+        - Restart medmost.
+      ru:
+        - Соединение с сервером прервалось, и имя этого процесса занял другой.
+        - Перезапустите medmost.
+    MM-STATE-DUMP:
+      en:
+        - medmost does not back up or restore a PostgreSQL database.
+        - Use [`pg_dump` and `pg_restore`](postgresql.md).
+      ru:
+        - medmost не создаёт и не восстанавливает резервные копии PostgreSQL.
+        - Используйте [`pg_dump` и `pg_restore`](postgresql.md).
+    MM-STATE-MOVE:
+      en:
+        - 'The database cannot be moved: the target is not empty, or the copy failed verification.'
+        - Use a new, empty database. The source is unchanged.
+      ru:
+        - 'Не удалось перенести базу данных: целевая база не пуста, или копия не прошла проверку.'
+        - Повторите перенос в новую пустую базу. Исходная база не изменена.
+    MM-KEY-FORMAT:
+      en:
+        - The encryption key is not 32 bytes in base64.
+        - Restore the correct key file.
+      ru:
+        - Ключ шифрования должен содержать 32 байта в base64.
+        - Восстановите правильный файл ключа.
+    MM-KEY-OTHER:
+      en:
+        - The database is encrypted with another key.
+        - '[Restore the key](recovery.md#9-the-key-file-is-lost-or-another-one).'
+      ru:
+        - База данных зашифрована другим ключом.
+        - '[Восстановите ключ](recovery.md#9-файл-ключа-потерян-или-подменён).'
+    MM-KEY-FILE:
+      en:
+        - The key file cannot be replaced, or the key is not stored in a file.
+        - Fix the directory's ownership, or specify the new key with `medmost key rotate --to`.
+      ru:
+        - Не удалось заменить файл ключа, или ключ хранится не в файле.
+        - 'Исправьте владельца каталога или укажите новый ключ: `medmost key rotate --to`.'
+    MM-KEY-SAME:
+      en:
+        - The new key is the same as the current key.
+        - Generate a different key.
+      ru:
+        - Новый ключ совпадает с текущим.
+        - Создайте другой ключ.
+    MM-KEY-BUSY:
+      en:
+        - A key rotation is already in progress.
+        - Wait for it to finish.
+      ru:
+        - Смена ключа уже выполняется.
+        - Дождитесь её завершения.
+    MM-KEY-AWAY:
+      en:
+        - The key service is not responding or is sealed.
+        - '[Restore the service](security.md#a-key-in-vault-or-on-a-token). `medmost run` waits for it.'
+      ru:
+        - Хранилище ключей не отвечает или запечатано (sealed).
+        - '[Восстановите его работу](security.md#ключ-в-vault-или-на-токене). `medmost run` дождётся этого.'
+    MM-JOURNAL-UNSIGNED:
+      en:
+        - No key is configured for signing journal checkpoints.
+        - Set `journal.key`.
+      ru:
+        - Не задан ключ для подписи контрольных точек журнала.
+        - Задайте `journal.key`.
+    MM-JOURNAL-FILE:
+      en:
+        - The remote checkpoint file is inaccessible or not responding.
+        - Restore the mount and check that the file exists. medmost then appends the missing checkpoints.
+      ru:
+        - Файл контрольных точек на другом сервере недоступен.
+        - Восстановите монтирование и убедитесь, что файл существует. Пропущенные точки будут дописаны автоматически.
+    MM-JOURNAL-STAMP:
+      en:
+        - The timestamp service did not return a timestamp.
+        - Check `journal.stamps`. medmost retries at the next checkpoint.
+      ru:
+        - Служба меток времени не выдала метку.
+        - Проверьте `journal.stamps`. Запрос повторится при следующей контрольной точке.
+    MM-KEY-DENIED:
+      en:
+        - The key service rejected the token or PIN, or does not have the key.
+        - Save the correct token or PIN in its file. `medmost run` waits for it.
+      ru:
+        - Хранилище ключей отклонило токен или PIN, либо в нём нет такого ключа.
+        - Запишите верный токен или PIN в его файл. `medmost run` дождётся этого.
+    MM-KEY-PEOPLE:
+      en:
+        - The patient key file (`state.people`) is missing, corrupted or from another database.
+        - '[Restore the file](recovery.md#9-the-key-file-is-lost-or-another-one).'
+      ru:
+        - Файл ключей пациентов (`state.people`) отсутствует, повреждён или относится к другой базе.
+        - '[Восстановите файл](recovery.md#9-файл-ключа-потерян-или-подменён).'
+    MM-STATE-ERASED:
+      en:
+        - The requested record belongs to a patient whose data was erased.
+        - No action is possible. The record can no longer be decrypted.
+      ru:
+        - Запрошена запись пациента, данные которого уничтожены.
+        - Действий не требуется. Расшифровать запись больше невозможно.
+    MM-ERASE-NOBODY:
+      en:
+        - The database has no patient with this policy number.
+        - Check the number.
+      ru:
+        - В базе данных нет пациента с таким номером полиса.
+        - Проверьте номер.
+    MM-ERASE-ACT:
+      en:
+        - The erasure certificate cannot be written. Nothing was erased.
+        - Specify a new file in a directory that medmost can write to.
+      ru:
+        - Не удалось записать акт об уничтожении. Данные не уничтожены.
+        - Укажите новый файл в каталоге, доступном medmost для записи.
+    MM-RUN-GONE:
+      en:
+        - The running process stopped while executing the command.
+        - Run the command again.
+      ru:
+        - Процесс medmost остановился во время выполнения команды.
+        - Повторите команду.
+
+broker:
+  title:
+    en: Message broker
+    ru: Брокер сообщений
+  codes:
+    MM-QUEUE-LOST:
+      en:
+        - The broker is not responding. Deliveries continue directly from the database.
+        - Restore the broker. See [Broker outages](brokers.md#broker-outages).
+      ru:
+        - Брокер не отвечает. Доставка продолжается напрямую из базы данных.
+        - Восстановите работу брокера. См. [«Сбои брокера»](brokers.md#сбои-брокера).
+    MM-QUEUE-ACCESS:
+      en:
+        - The broker rejected the user name or password.
+        - Check `queue.url` and `queue.password`.
+      ru:
+        - Брокер отклонил имя пользователя или пароль.
+        - Проверьте `queue.url` и `queue.password`.
+    MM-QUEUE-FULL:
+      en:
+        - The broker is not accepting messages.
+        - Check its disk space and limits.
+      ru:
+        - Брокер не принимает сообщения.
+        - Проверьте место на диске и лимиты брокера.
+    MM-QUEUE-TOPOLOGY:
+      en:
+        - A queue or topic exists with different settings.
+        - Delete it, or change `queue.prefix`.
+      ru:
+        - Очередь или топик уже существует с другими параметрами.
+        - Удалите их или измените `queue.prefix`.
+    MM-QUEUE-POISON:
+      en:
+        - The queue contained a message that medmost did not publish. It was moved to the dead letter queue.
+        - Find out which program publishes to the queue.
+      ru:
+        - В очередь попало постороннее сообщение. Оно перемещено в очередь недоставленных (dead letter).
+        - Выясните, какая программа пишет в очередь.
+    MM-QUEUE-CA:
+      en:
+        - The `queue.ca` file contains no certificates.
+        - Provide a PEM file.
+      ru:
+        - В файле `queue.ca` нет сертификатов.
+        - Укажите файл PEM.
+
+systems:
+  title:
+    en: Requests to external systems
+    ru: Запросы к внешним системам
+  codes:
+    MM-SYS-UNREACHABLE:
+      en:
+        - The connection failed. The request was not sent.
+        - medmost retries automatically. See [System outages](recovery.md#1-a-system-is-down).
+      ru:
+        - Не удалось установить соединение. Запрос не отправлен.
+        - Запрос будет повторён автоматически. См. [«Система недоступна»](recovery.md#1-система-не-отвечает).
+    MM-SYS-CERTIFICATE:
+      en:
+        - 'The server''s certificate is invalid: its issuer is unknown, the host name does not match, or the certificate has expired.'
+        - Check [`systems.*.ca`](configuration.md#systems), `base_url` and the clock.
+      ru:
+        - 'Сертификат сервера недействителен: неизвестен удостоверяющий центр, не совпадает имя узла или истёк срок действия.'
+        - Проверьте [`systems.*.ca`](configuration.md#systems), `base_url` и системное время.
+    MM-SYS-HTTPS:
+      en:
+        - The TLS handshake failed, or the port does not serve HTTPS.
+        - Check the port in `base_url`. If the server requires GOST TLS, connect through a gateway.
+      ru:
+        - Не удалось согласовать параметры TLS, или порт не обслуживает HTTPS.
+        - Проверьте порт в `base_url`. Если сервер требует TLS по ГОСТ, подключайтесь через шлюз.
+    MM-SYS-PROXY:
+      en:
+        - The proxy is not responding, or rejected the password or the destination.
+        - Check `systems.*.proxy` and `proxy_password`, or contact the proxy's administrator.
+      ru:
+        - Прокси не отвечает либо отклоняет пароль или адрес назначения.
+        - Проверьте `systems.*.proxy` и `proxy_password` или обратитесь к администратору прокси.
+    MM-SYS-CA:
+      en:
+        - The `systems.*.ca` file contains no certificates.
+        - Provide a PEM, `.cer` or `.p7b` file.
+      ru:
+        - В файле `systems.*.ca` нет сертификатов.
+        - Укажите файл PEM, `.cer` или `.p7b`.
+    MM-SYS-DOWN:
+      en:
+        - The system is not responding or returns 5xx errors.
+        - medmost retries automatically. See [System outages](recovery.md#1-a-system-is-down).
+      ru:
+        - Система не отвечает или возвращает ошибки 5xx.
+        - Запрос будет повторён автоматически. См. [«Система недоступна»](recovery.md#1-система-не-отвечает).
+    MM-SYS-LOST:
+      en:
+        - No complete response was received. The request may have been applied.
+        - medmost reads the record back, then retries if necessary.
+      ru:
+        - Полный ответ не получен. Запрос мог быть выполнен.
+        - medmost выполнит контрольное чтение и при необходимости повторит запрос.
+    MM-SYS-BREAKER:
+      en:
+        - The circuit breaker suspended requests after repeated failures.
+        - medmost retries automatically.
+      ru:
+        - Запросы приостановлены после серии сбоев.
+        - medmost возобновит их автоматически.
+    MM-SYS-BUSY:
+      en:
+        - medmost reached its own rate limit.
+        - If this happens often, increase `per_minute` as far as your agreement allows.
+      ru:
+        - Исчерпан лимит запросов, заданный в medmost.
+        - Если это происходит часто, увеличьте `per_minute` в пределах соглашения с оператором системы.
+    MM-SYS-LIMIT:
+      en:
+        - The system's rate limit was exceeded.
+        - medmost retries after the delay that the system requests.
+      ru:
+        - Превышен лимит запросов на стороне системы.
+        - medmost повторит запрос через указанное системой время.
+    MM-SYS-WAIT:
+      en:
+        - The system deferred one request. Other requests continue.
+        - medmost retries automatically.
+      ru:
+        - Система просит повторить один запрос позже. Остальные запросы выполняются.
+        - Запрос будет повторён автоматически.
+    MM-SYS-PAGE:
+      en:
+        - 'The response is invalid: HTML, truncated data or the wrong page. The polling cycle stopped without advancing the cursor.'
+        - See [System outages](recovery.md#1-a-system-is-down).
+      ru:
+        - 'Некорректный ответ: HTML, обрезанные данные или не та страница. Цикл опроса прерван, курсор не сдвинут.'
+        - См. [«Система недоступна»](recovery.md#1-система-не-отвечает).
+    MM-SYS-TOKEN:
+      en:
+        - The system rejected a newly issued token.
+        - See [Rejected tokens and certificates](recovery.md#2-a-token-or-certificate-is-refused).
+      ru:
+        - Система отклонила только что выданный токен.
+        - См. [«Токен или сертификат отклонён»](recovery.md#2-токен-или-сертификат-не-принят).
+    MM-SYS-CREDENTIALS:
+      en:
+        - The system rejected medmost's credentials.
+        - See [Rejected tokens and certificates](recovery.md#2-a-token-or-certificate-is-refused).
+      ru:
+        - Система отклонила учётные данные medmost.
+        - См. [«Токен или сертификат отклонён»](recovery.md#2-токен-или-сертификат-не-принят).
+    MM-SYS-DENIED:
+      en:
+        - The system denied access.
+        - Usually you must contact the system's operator. See [Rejected tokens and certificates](recovery.md#2-a-token-or-certificate-is-refused).
+      ru:
+        - Система отказала в доступе.
+        - Обычно требуется обращение к оператору системы. См. [«Токен или сертификат отклонён»](recovery.md#2-токен-или-сертификат-не-принят).
+    MM-SYS-ENVIRONMENT:
+      en:
+        - The system reports a different environment than the configured one, such as a simulator instead of production.
+        - Check `base_url` and `environment`.
+      ru:
+        - Среда системы отличается от указанной в настройках, например стенд вместо промышленной.
+        - Проверьте `base_url` и `environment`.
+    MM-SYS-SIGNER:
+      en:
+        - The signature cannot be created.
+        - Check the key, the certificate and the signing program.
+      ru:
+        - Не удалось сформировать подпись.
+        - Проверьте ключ, сертификат и программу подписи.
+    MM-SYS-STALE:
+      en:
+        - The record has changed since medmost read it.
+        - medmost reads and merges it again automatically.
+      ru:
+        - Запись изменилась после того, как medmost её прочитал.
+        - medmost автоматически повторит чтение и слияние.
+    MM-SYS-REFUSED:
+      en:
+        - The system permanently rejected the request.
+        - See [Rejected records](recovery.md#3-a-record-is-refused).
+      ru:
+        - Система окончательно отклонила запрос.
+        - См. [«Система отклонила запись»](recovery.md#3-система-отказала-в-записи).
+
+records:
+  title:
+    en: Records that need review and safety stops
+    ru: Записи, требующие проверки, и защитные остановки
+  codes:
+    MM-CONFLICT:
+      en:
+        - Both systems changed the same field.
+        - See [Conflicts](recovery.md#5-a-conflict).
+      ru:
+        - Одно и то же поле изменено в обеих системах.
+        - См. [«Конфликты»](recovery.md#5-противоречие).
+    MM-INVALID:
+      en:
+        - A record is invalid according to its field mapping.
+        - See [Invalid records](recovery.md#4-a-record-is-invalid).
+      ru:
+        - Запись не соответствует сопоставлению полей.
+        - См. [«Ошибка в данных»](recovery.md#4-запись-не-подходит-к-таблице-полей).
+    MM-REFUSED:
+      en:
+        - A system rejected a record.
+        - See [Rejected records](recovery.md#3-a-record-is-refused).
+      ru:
+        - Система отклонила запись.
+        - См. [«Система отклонила запись»](recovery.md#3-система-отказала-в-записи).
+    MM-TWIN:
+      en:
+        - A record cannot be created because a record of another pair has the same key.
+        - This usually clears within a few minutes. See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+      ru:
+        - 'Запись нельзя создать: её ключ занят записью другой пары.'
+        - Обычно это проходит за несколько минут. См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+    MM-DUPLICATE:
+      en:
+        - A system has duplicate records with the same key.
+        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+      ru:
+        - В системе есть дубли — записи с одинаковым ключом.
+        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+    MM-IDENTITY:
+      en:
+        - A policy's two records may describe different patients. The pair needs review.
+        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+      ru:
+        - Записи полиса в двух системах могут относиться к разным людям. Пара требует проверки.
+        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+    MM-PATIENT-CORRECTED:
+      en:
+        - A system reassigned a record to another patient. medmost removes it from the previous patient and creates it for the correct one.
+        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+      ru:
+        - Система отнесла запись к другому пациенту. medmost удаляет её у прежнего пациента и создаёт у нового.
+        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+    MM-NEW-POLICY:
+      en:
+        - A policy may be a linked citizen's new policy. An operator must confirm its holder.
+        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+      ru:
+        - Возможно, это новый полис подключённого гражданина. Владельца должен подтвердить оператор.
+        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+    MM-OTHER-PERSON:
+      en:
+        - A system returned another patient's data. The pair is quarantined.
+        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+      ru:
+        - Система вернула данные другого пациента. Пара помещена в карантин.
+        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+    MM-DELIVERY-DEAD:
+      en:
+        - A change was not delivered within 72 hours.
+        - Run `medmost dead list`, then `medmost dead retry` or `medmost dead drop`.
+      ru:
+        - Изменение не доставлено за 72 часа.
+        - Выполните `medmost dead list`, затем `medmost dead retry` или `medmost dead drop`.
+    MM-STALE:
+      en:
+        - A data type has not been read for too long, although the system is responding.
+        - Run `medmost status` to see any delay that the system requested and the time of the next poll.
+      ru:
+        - 'Данные устарели: тип данных давно не считывался, хотя система отвечает.'
+        - Выполните `medmost status`, чтобы узнать запрошенную системой задержку и время следующего опроса.
+    MM-BRAKE-DELETES:
+      en:
+        - Too many records were deleted in one polling cycle.
+        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+      ru:
+        - За один цикл опроса удалено слишком много записей.
+        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+    MM-BRAKE-CHANGES:
+      en:
+        - Too many existing records changed in one polling cycle.
+        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+      ru:
+        - За один цикл опроса изменилось слишком много существующих записей.
+        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+    MM-BRAKE-EMPTY:
+      en:
+        - A system returned an empty list, or fewer than half of the known records.
+        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+      ru:
+        - Система вернула пустой список или меньше половины известных записей.
+        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+    MM-BRAKE-CANARY:
+      en:
+        - A system's canary record is missing or has changed.
+        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+      ru:
+        - Контрольная запись системы исчезла или изменилась.
+        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+    MM-BRAKE-VERSIONS:
+      en:
+        - Record versions decreased, which indicates that the system was restored from a backup.
+        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+      ru:
+        - 'Номера версий записей уменьшились: система восстановлена из резервной копии.'
+        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+    MM-BRAKE-ROLLBACK:
+      en:
+        - medmost's database may have lost its latest commits.
+        - Follow the [database rollback procedure](recovery.md#16-the-database-went-back-in-time).
+      ru:
+        - База данных medmost могла потерять последние транзакции.
+        - Выполните [действия при откате базы данных](recovery.md#16-база-вернулась-в-прошлое).
+    MM-DRIFT-RENAMED:
+      en:
+        - A system renamed a field.
+        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+      ru:
+        - В системе переименовано поле.
+        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+    MM-DRIFT-LOST:
+      en:
+        - A system no longer returns a field.
+        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+      ru:
+        - Система перестала возвращать поле.
+        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+    MM-DRIFT-RETYPED:
+      en:
+        - The type of a field's values has changed.
+        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+      ru:
+        - Изменился тип значений поля.
+        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+    MM-DRIFT-FORMAT:
+      en:
+        - The format of a field's values has changed.
+        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+      ru:
+        - Изменился формат значений поля.
+        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+    MM-DRIFT-CODE:
+      en:
+        - A field contains new codes.
+        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+      ru:
+        - В поле появились новые коды.
+        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+    MM-GATE-BACK:
+      en:
+        - The data type returned to double entry or shadow because medmost made errors.
+        - Review the errors with `medmost entries list`. See [returning to an earlier stage](going-live.md#automatic-rollback).
+      ru:
+        - Из-за ошибок medmost тип данных возвращён на двойной ввод или в теневой режим.
+        - Просмотрите ошибки командой `medmost entries list`. См. [возврат на предыдущий этап](going-live.md#автоматический-откат).
+    MM-BRAKE-MAPPING:
+      en:
+        - A data type's field mapping has changed.
+        - Run `medmost mapping diff`, then `medmost mapping apply`. See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+      ru:
+        - Изменилось сопоставление полей типа данных.
+        - Выполните `medmost mapping diff`, затем `medmost mapping apply`. См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+    MM-BRAKE-CHURN:
+      en:
+        - A field alternated between two values three times within a day.
+        - Choose the correct value. See [Conflicts](recovery.md#5-a-conflict).
+      ru:
+        - За сутки поле трижды переключилось между двумя значениями.
+        - Выберите верное значение. См. [«Конфликты»](recovery.md#5-противоречие).
+    MM-BRAKE-ENVIRONMENT:
+      en:
+        - A system or the database belongs to another environment, such as the simulator instead of production.
+        - Correct `base_url` or `environment`, then run `medmost brakes release`.
+      ru:
+        - Система или база данных относится к другой среде, например к стенду вместо промышленной.
+        - Исправьте `base_url` или `environment` и выполните `medmost brakes release`.
+    MM-BRAKE-RULES:
+      en:
+        - A system's configured address, account or system file has changed.
+        - Verify that it is the same system. See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+      ru:
+        - В настройках изменились адрес, учётная запись или файл системы.
+        - Убедитесь, что это та же система. См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+
+notifications:
+  title:
+    en: Notifications
+    ru: Уведомления
+  codes:
+    MM-NTF-OUTAGE:
+      en:
+        - A system has been unreachable for longer than `notices.quiet`.
+        - See [System outages](recovery.md#1-a-system-is-down).
+      ru:
+        - Система недоступна дольше, чем задано в `notices.quiet`.
+        - См. [«Система недоступна»](recovery.md#1-система-не-отвечает).
+    MM-NTF-CLEAR:
+      en:
+        - The system is available again.
+        - No action is required.
+      ru:
+        - Система снова доступна.
+        - Действий не требуется.
+    MM-NTF-TOKEN:
+      en:
+        - A system is denying access.
+        - See [Rejected tokens and certificates](recovery.md#2-a-token-or-certificate-is-refused).
+      ru:
+        - Система отказывает в доступе.
+        - См. [«Токен или сертификат отклонён»](recovery.md#2-токен-или-сертификат-не-принят).
+    MM-NTF-REFUSED:
+      en:
+        - A system permanently rejected records. Sent at most once an hour for each data type and code.
+        - See [Rejected records](recovery.md#3-a-record-is-refused).
+      ru:
+        - Система окончательно отклонила записи. Отправляется не чаще раза в час для каждого типа данных и кода.
+        - См. [«Система отклонила запись»](recovery.md#3-система-отказала-в-записи).
+    MM-NTF-DRIFT:
+      en:
+        - A record format has changed, and the affected field is held.
+        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+      ru:
+        - Изменился формат записей, передача поля приостановлена.
+        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+    MM-NTF-BRAKE:
+      en:
+        - A safety stop was triggered.
+        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+      ru:
+        - Сработала защитная остановка.
+        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+    MM-NTF-REGISTRY:
+      en:
+        - REMD does not accept an organization's documents.
+        - Identify the organization with `medmost documents list` and fix its registration. Its [pending documents](documents.md#registration) then resume automatically.
+      ru:
+        - РЭМД не принимает документы организации.
+        - Найдите организацию командой `medmost documents list` и исправьте её регистрацию. [Ожидающие документы](documents.md#регистрация) будут отправлены автоматически.
+    MM-NTF-SECRET:
+      en:
+        - A key or password is nearing its maximum age.
+        - '[Rotate it](security.md#changing-other-secrets).'
+      ru:
+        - Приближается срок смены ключа или пароля.
+        - '[Смените его](security.md#смена-остальных-секретов).'
+    MM-NTF-STALE:
+      en:
+        - No polling cycle has completed for a data type for too long, although the system is responding.
+        - Run `medmost status` and check whether the system requested a delay.
+      ru:
+        - Цикл опроса по типу данных давно не завершался, хотя система отвечает.
+        - Выполните `medmost status` и проверьте, не запросила ли система задержку.
+    MM-NTF-FRESH:
+      en:
+        - The data type is up to date again.
+        - No action is required.
+      ru:
+        - Данные снова актуальны.
+        - Действий не требуется.
+    MM-NTF-PAGE:
+      en:
+        - A system returns invalid responses.
+        - See [System outages](recovery.md#1-a-system-is-down).
+      ru:
+        - Система возвращает некорректные ответы.
+        - См. [«Система недоступна»](recovery.md#1-система-не-отвечает).
+    MM-NTF-CERTIFICATE:
+      en:
+        - The signing certificate is about to expire.
+        - Obtain a new certificate and install it with `medmost access`.
+      ru:
+        - Истекает срок действия сертификата подписи.
+        - Получите новый сертификат и установите его командой `medmost access`.
+    MM-NTF-STRANGER:
+      en:
+        - An existing record now contains another patient's data.
+        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+      ru:
+        - В существующей записи оказались данные другого пациента.
+        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+    MM-NTF-CORRECTED:
+      en:
+        - A system reassigned a record to another patient.
+        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+      ru:
+        - Система отнесла запись к другому пациенту.
+        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+    MM-NTF-LINK:
+      en:
+        - links were suspended or stopped covering a policy
+        - '[suspended links](linking.md#suspended-links)'
+      ru:
+        - подключения приостановлены или перестали действовать для полиса
+        - '[приостановленные подключения](linking.md#приостановленные-подключения)'
+    MM-NTF-ANCHOR:
+      en:
+        - A journal checkpoint could not be stored externally.
+        - 'Run `medmost check` to find the cause: `MM-JOURNAL-FILE`, `MM-JOURNAL-STAMP`, `MM-KEY-AWAY` or `MM-KEY-DENIED`.'
+      ru:
+        - Не удалось сохранить контрольную точку журнала во внешнем хранилище.
+        - 'Причину покажет `medmost check`: `MM-JOURNAL-FILE`, `MM-JOURNAL-STAMP`, `MM-KEY-AWAY` или `MM-KEY-DENIED`.'
+    MM-NTF-CHECKPOINT:
+      en:
+        - The daily journal digest, sent to recipients who subscribed to it.
+        - Store it [outside medmost](security.md#verifying-the-journal).
+      ru:
+        - Ежедневный хеш журнала для подписанных на него получателей.
+        - Храните его [вне medmost](security.md#проверка-журнала-аудита).
+    MM-NTF-INSURANCE:
+      en:
+        - FERZL and EMIAS have different data for some policies.
+        - Verify the policies with their holders. See [Policies](policies.md#results).
+      ru:
+        - Данные полисов в ФЕРЗЛ и ЕМИАС различаются.
+        - Уточните данные у владельцев полисов. См. [«Полисы»](policies.md#результаты-проверки).
+    MM-NTF-READING:
+      en:
+        - A user is opening an unusual number of records in the console.
+        - Find the user and their reason in the journal (`cards.many`, `cards.reason`), and contact them.
+      ru:
+        - Пользователь открывает в веб-консоли необычно много записей.
+        - Найдите пользователя и причину в журнале аудита (`cards.many`, `cards.reason`) и свяжитесь с ним.
+    MM-NTF-DISK:
+      en:
+        - The database disk is low on space.
+        - Free up disk space.
+      ru:
+        - На диске с базой данных мало места.
+        - Освободите место.
+    MM-NTF-AUDIT:
+      en:
+        - An audit found records that are out of sync.
+        - Run `medmost runs show audit ID`, then `medmost audit --repair`.
+      ru:
+        - Сверка обнаружила расхождения.
+        - Выполните `medmost runs show audit НОМЕР`, затем `medmost audit --repair`.
+    MM-NTF-STILL:
+      en:
+        - A migration has stalled.
+        - Run `medmost status`, then `medmost migrate --resume`.
+      ru:
+        - Миграция не продвигается.
+        - Выполните `medmost status`, затем `medmost migrate --resume`.
+    MM-NTF-TRIAL:
+      en:
+        - A test notification.
+        - No action is required.
+      ru:
+        - Тестовое уведомление.
+        - Действий не требуется.
+    MM-NTF-CONTACT:
+      en:
+        - A recipient's settings are invalid.
+        - Correct them as the message describes.
+      ru:
+        - Ошибка в параметрах получателя.
+        - Исправьте их по тексту ошибки.
+    MM-NTF-NOBODY:
+      en:
+        - No recipient with this name was added in the console.
+        - Other recipients are defined in `contacts.people`.
+      ru:
+        - Получатель с таким именем не добавлялся в веб-консоли.
+        - Остальные получатели задаются в `contacts.people`.
+    MM-NTF-SILENCE:
+      en:
+        - A silence (a temporary mute) has an invalid duration, or an unknown event or system.
+        - Specify 1 minute to 7 days, and one of the listed events or systems.
+      ru:
+        - У паузы уведомлений недопустимая длительность либо неизвестное событие или система.
+        - Укажите срок от 1 минуты до 7 суток и событие или систему из списка в сообщении.
+    MM-NTF-SILENCES:
+      en:
+        - The limit of 100 active silences has been reached.
+        - End some of them.
+      ru:
+        - Достигнут предел в 100 действующих пауз уведомлений.
+        - Снимите лишние паузы.
+    MM-NTF-NOSILENCE:
+      en:
+        - The silence does not exist or has ended.
+        - No action is required.
+      ru:
+        - Пауза уведомлений не найдена или уже закончилась.
+        - Действий не требуется.
+    MM-CERTIFICATE-MONTH:
+      en:
+        - The signing certificate expires within 30 days.
+        - Order a new certificate.
+      ru:
+        - До истечения сертификата подписи не больше 30 дней.
+        - Закажите новый сертификат.
+    MM-CERTIFICATE-WEEK:
+      en:
+        - The signing certificate expires within 7 days.
+        - Register the new certificate.
+      ru:
+        - До истечения сертификата подписи не больше 7 дней.
+        - Зарегистрируйте новый сертификат.
+    MM-CERTIFICATE-DAY:
+      en:
+        - The signing certificate expires within a day.
+        - Replace it today. Synchronization stops once the certificate has expired.
+      ru:
+        - До истечения сертификата подписи не больше суток.
+        - Замените его сегодня. С истёкшим сертификатом синхронизация остановится.
+    MM-DISK-LOW:
+      en:
+        - Free disk space is below `notices.disk_free`.
+        - Free up disk space.
+      ru:
+        - Свободного места на диске меньше, чем задано в `notices.disk_free`.
+        - Освободите место.
+    MM-AUDIT-APART:
+      en:
+        - An audit found records that are out of sync.
+        - Run `medmost runs show audit ID`, then `medmost audit --repair`.
+      ru:
+        - Сверка обнаружила расхождения.
+        - Выполните `medmost runs show audit НОМЕР`, затем `medmost audit --repair`.
+    MM-RUN-STILL:
+      en:
+        - A migration has made no progress for 15 minutes.
+        - Run `medmost status`, then `medmost migrate --resume`.
+      ru:
+        - Миграция не продвигается 15 минут.
+        - Выполните `medmost status`, затем `medmost migrate --resume`.
+
+check:
+  title:
+    en: medmost check
+    ru: medmost check
+  codes:
+    MM-CHECK-REACHABLE:
+      en:
+        - The system is responding.
+        - No action is required.
+      ru:
+        - Система отвечает.
+        - Действий не требуется.
+    MM-CHECK-UNREACHABLE:
+      en:
+        - The connection failed.
+        - Check the URL, the network and the system's maintenance schedule.
+      ru:
+        - Не удалось установить соединение.
+        - Проверьте адрес, сеть и график плановых работ.
+    MM-CHECK-HTTPS:
+      en:
+        - The TLS connection failed. The message gives the reason.
+        - Check `base_url` and `ca`.
+      ru:
+        - Не удалось установить соединение TLS. Причина указана в сообщении.
+        - Проверьте `base_url` и `ca`.
+    MM-CHECK-PROXY:
+      en:
+        - The connection through the proxy failed.
+        - Check `proxy` and `proxy_password`.
+      ru:
+        - Не удалось подключиться через прокси.
+        - Проверьте `proxy` и `proxy_password`.
+    MM-CHECK-HOSTS:
+      en:
+        - Notification URLs entered in the console can point to any public host.
+        - List the allowed hosts in [`notices.hosts`](configuration.md).
+      ru:
+        - Адреса уведомлений, введённые в веб-консоли, могут указывать на любой узел в интернете.
+        - Перечислите разрешённые узлы в [`notices.hosts`](configuration.md).
+    MM-CHECK-SECRET:
+      en:
+        - A key or password is nearing its maximum age.
+        - '[Rotate it](security.md#changing-other-secrets). No restart is required.'
+      ru:
+        - Приближается срок смены ключа или пароля.
+        - '[Смените его](security.md#смена-остальных-секретов). Перезапуск не нужен.'
+    MM-CHECK-JOURNAL:
+      en:
+        - Whether journal checkpoints are stored externally.
+        - Configure the reported setting. See [Verifying the journal](security.md#verifying-the-journal).
+      ru:
+        - Сохраняются ли контрольные точки журнала во внешнем хранилище.
+        - Задайте указанный параметр. См. [«Проверка журнала аудита»](security.md#проверка-журнала-аудита).
+    MM-CHECK-PROMISE:
+      en:
+        - A guarantee that medmost cannot provide with this system.
+        - Take the limitation into account. See [missing system capabilities](systems.md#what-a-system-may-lack).
+      ru:
+        - Гарантия, которую medmost не может обеспечить с этой системой.
+        - Учитывайте это в работе. См. [ограничения систем](systems.md#чего-система-может-не-уметь).
+    MM-CHECK-STANDBY:
+      en:
+        - Whether PostgreSQL has a synchronous standby.
+        - See [Failover](postgresql.md#failover).
+      ru:
+        - Есть ли у PostgreSQL синхронная реплика.
+        - См. [«Переключение на реплику»](postgresql.md#переключение-на-реплику).
+    MM-CHECK-ANSWER:
+      en:
+        - The system returned an unexpected response.
+        - Check the URL and paths in `systems.toml`.
+      ru:
+        - Система вернула некорректный ответ.
+        - Проверьте адрес и пути в `systems.toml`.
+    MM-CHECK-SIGNER:
+      en:
+        - The signing method. Reported in red if it is not GOST.
+        - Run `make system`, or set `signer = "command"`.
+      ru:
+        - Способ подписи. Выделяется красным, если подпись не по ГОСТ.
+        - Выполните `make system` или задайте `signer = "command"`.
+    MM-CHECK-SIGNATURE:
+      en:
+        - The signature could not be created.
+        - Check the key, the certificate and the signing program.
+      ru:
+        - Не удалось сформировать подпись.
+        - Проверьте ключ, сертификат и программу подписи.
+    MM-CHECK-CERTIFICATE:
+      en:
+        - The number of days until the certificate expires.
+        - If fewer than 30 remain, order a new certificate.
+      ru:
+        - Число дней до истечения сертификата.
+        - Если осталось меньше 30, закажите новый сертификат.
+    MM-CHECK-TOKEN:
+      en:
+        - Whether a token is issued and accepted.
+        - If not, check the API key, the secret and the certificate.
+      ru:
+        - Выдаётся ли токен и принимает ли его система.
+        - При ошибке проверьте ключ API, секрет и сертификат.
+    MM-CHECK-DENIED:
+      en:
+        - The system denied access.
+        - Contact the system's operator.
+      ru:
+        - Система отказала в доступе.
+        - Обратитесь к оператору системы.
+    MM-CHECK-CLOCK:
+      en:
+        - 'The clock skew: a warning from 5 seconds and an error from 60 seconds.'
+        - Set up time synchronization.
+      ru:
+        - 'Расхождение часов: от 5 секунд — предупреждение, от 60 секунд — ошибка.'
+        - Настройте синхронизацию времени.
+    MM-CHECK-LIST:
+      en:
+        - A data type's records cannot be listed.
+        - Check the paths and the permissions in your agreement.
+      ru:
+        - Не удалось получить список записей типа данных.
+        - Проверьте пути и права доступа по соглашению.
+    MM-CHECK-MAPPING:
+      en:
+        - Whether a changed mapping is awaiting approval.
+        - Run `medmost mapping diff`, then `medmost mapping apply`.
+      ru:
+        - Ожидает ли изменённое сопоставление полей утверждения.
+        - Выполните `medmost mapping diff`, затем `medmost mapping apply`.
+    MM-CHECK-SMEV:
+      en:
+        - Whether SMEV 3 responds, if it is used for [request statuses](requests.md).
+        - Read the reported fault and check `url` under `[gosuslugi.smev3]`.
+      ru:
+        - Отвечает ли СМЭВ 3, если через неё передаются [статусы заявлений](requests.md).
+        - Прочитайте текст ошибки и проверьте `url` в разделе `[gosuslugi.smev3]`.
+    MM-CHECK-REMD:
+      en:
+        - Whether REMD responds to a search.
+        - Check `url` under `[gosuslugi.remd]`.
+      ru:
+        - Отвечает ли РЭМД на поисковый запрос.
+        - Проверьте `url` в разделе `[gosuslugi.remd]`.
+    MM-CHECK-EDITION:
+      en:
+        - The portal hides a [document edition](documents.md#editions) from citizens, or no loaded dictionary specifies its visibility.
+        - Load the current dictionaries 11.1520 and 99.2.1253.
+      ru:
+        - '[Редакция документов](documents.md#редакции) не видна гражданам на портале, или в загруженных справочниках нет сведений об этом.'
+        - Загрузите актуальные справочники 11.1520 и 99.2.1253.
+    MM-CHECK-FER:
+      en:
+        - Whether the FER hub and the forwarding target respond.
+        - Check `hub_url` and `forward` under `[gosuslugi.fer]`.
+      ru:
+        - Отвечают ли КУ ФЭР и сервис, которому перенаправляются запросы.
+        - Проверьте `hub_url` и `forward` в разделе `[gosuslugi.fer]`.
+    MM-CHECK-GOST:
+      en:
+        - Libgcrypt is missing, so GOST digests are computed slowly in Python.
+        - Install `libgcrypt20`.
+      ru:
+        - Библиотека Libgcrypt не установлена, поэтому хеши по ГОСТ медленно вычисляются на Python.
+        - Установите `libgcrypt20`.
+    MM-CHECK-FERZL:
+      en:
+        - Whether [FERZL](policies.md) responds, if it is configured.
+        - Check `url` and `token` under `[ferzl]`. Synchronization continues without FERZL.
+      ru:
+        - Отвечает ли [ФЕРЗЛ](policies.md), если он настроен.
+        - Проверьте `url` и `token` в разделе `[ferzl]`. Синхронизация работает и без ФЕРЗЛ.
+    MM-CHECK-DRIFT:
+      en:
+        - Whether fields are held because a record format has changed.
+        - Run `medmost mapping drift`.
+      ru:
+        - Приостановлена ли передача полей из-за изменения формата записей.
+        - Выполните `medmost mapping drift`.
+    MM-CHECK-SAMPLE:
+      en:
+        - Whether sample records are valid according to the field mapping.
+        - Review the reported fields and reasons. If necessary, override the mapping in `kinds/`.
+      ru:
+        - Соответствуют ли выборочные записи сопоставлению полей.
+        - Проверьте указанные поля и причины. При необходимости переопределите сопоставление в `kinds/`.
+    MM-CHECK-LIMITS:
+      en:
+        - How quickly the system handles 30 concurrent lightweight requests, and its largest page.
+        - If the system throttles the requests, lower `per_minute` in `systems.toml`.
+      ru:
+        - Время обработки 30 одновременных лёгких запросов и наибольший размер страницы.
+        - Если система ограничивает запросы, уменьшите `per_minute` в `systems.toml`.
+    MM-CHECK-WEBHOOKS:
+      en:
+        - The status of the webhook subscription.
+        - See [missing webhooks](recovery.md#13-webhooks-do-not-arrive).
+      ru:
+        - Состояние подписки на вебхуки.
+        - См. [«Вебхуки не приходят»](recovery.md#13-вебхуки-не-приходят).
+
+console:
+  title:
+    en: Web console and API
+    ru: Веб-консоль и API
+  codes:
+    MM-WEB-FACTOR:
+      en:
+        - Your role requires a second factor, and you have not set one up.
+        - Set it up on the *My sign-in* page (`/own`).
+      ru:
+        - Для вашей роли обязателен второй фактор, но он не настроен.
+        - Настройте его на странице «Мой вход» (`/own`).
+    MM-WEB-REQUEST:
+      en:
+        - The request is malformed.
+        - See `/api/openapi.json`.
+      ru:
+        - Некорректный запрос.
+        - См. `/api/openapi.json`.
+    MM-WEB-SIGNATURE:
+      en:
+        - A webhook's signature is invalid or has expired.
+        - Check that the sender uses the same secret and that both clocks are correct.
+      ru:
+        - Подпись вебхука неверна или устарела.
+        - Убедитесь, что у отправителя тот же секрет и что часы не расходятся.
+    MM-WEB-SIGN-IN:
+      en:
+        - You are not signed in.
+        - Open `/sign-in`. An API client must create a session.
+      ru:
+        - Требуется вход.
+        - Откройте `/sign-in`. Клиенту API нужно создать сеанс.
+    MM-WEB-FORBIDDEN:
+      en:
+        - Your role does not permit this action.
+        - See [Roles and permissions](console.md#roles-and-permissions).
+      ru:
+        - У вашей роли нет прав на это действие.
+        - См. [«Роли и права»](console.md#роли-и-права).
+    MM-WEB-ACT:
+      en:
+        - The page does not support this action.
+        - Reload the page.
+      ru:
+        - На странице нет такого действия.
+        - Откройте страницу заново.
+    MM-WEB-CSRF:
+      en:
+        - The request did not originate from a console page, or the page has expired.
+        - Reload the page.
+      ru:
+        - Запрос отправлен не со страницы веб-консоли, или страница устарела.
+        - Откройте страницу заново.
+    MM-WEB-PROVE:
+      en:
+        - The action is sensitive, and you last entered your password more than ten minutes ago.
+        - Confirm your identity at `/sign-in/again`.
+      ru:
+        - Действие требует подтверждения, а пароль вводился больше десяти минут назад.
+        - Подтвердите вход на странице `/sign-in/again`.
+    MM-WEB-READING:
+      en:
+        - You opened more records within an hour than `console.cards_an_hour` allows.
+        - Enter a reason at `/own/reading` or with `POST /api/v1/session/reason`. It is stored in the journal.
+      ru:
+        - За час открыто больше записей, чем задано в `console.cards_an_hour`.
+        - Укажите причину на странице `/own/reading` или через `POST /api/v1/session/reason`. Она сохранится в журнале аудита.
+    MM-WEB-PASSWORD:
+      en:
+        - The user name or password is incorrect (API sign-in or password confirmation).
+        - Check the credentials. After five failed attempts, wait 15 minutes.
+      ru:
+        - Неверное имя пользователя или пароль (вход через API или подтверждение пароля).
+        - Проверьте учётные данные. После пяти неудачных попыток подождите 15 минут.
+    MM-OPENID-FACTOR:
+      en:
+        - The role requires a second factor, but the OpenID provider did not check one.
+        - Require it at the provider, and list the resulting claim value in `openid.second_factor`.
+      ru:
+        - Для роли обязателен второй фактор, но провайдер OpenID его не проверил.
+        - Включите проверку у провайдера и укажите в `openid.second_factor` значение, которое он передаёт в токене.
+    MM-OPENID-SESSION:
+      en:
+        - The sign-in was started in another window or more than ten minutes ago.
+        - Sign in again.
+      ru:
+        - Вход начат в другом окне или больше десяти минут назад.
+        - Войдите снова.
+    MM-OPENID-DECLINED:
+      en:
+        - The sign-in was canceled at the provider.
+        - Sign in again.
+      ru:
+        - Вход отменён на стороне провайдера.
+        - Войдите снова.
+    MM-OPENID-TOKEN:
+      en:
+        - The provider's token has an invalid signature or content.
+        - Check `openid.*` and the clocks, then sign in again.
+      ru:
+        - Подпись или содержимое токена провайдера не прошли проверку.
+        - Проверьте `openid.*` и системное время, затем войдите снова.
+    MM-OPENID-ROLE:
+      en:
+        - None of the user's groups maps to a role, or the account is disabled.
+        - Check `openid.roles` and `medmost user list`.
+      ru:
+        - Ни одной из групп пользователя не назначена роль, или учётная запись отключена.
+        - Проверьте `openid.roles` и `medmost user list`.
+    MM-OPENID-PROOF:
+      en:
+        - The provider did not confirm a new sign-in by the same user.
+        - Sign in at the provider with the same account.
+      ru:
+        - Провайдер не подтвердил повторный вход того же пользователя.
+        - Войдите у провайдера под той же учётной записью.
+    MM-OPENID-DOWN:
+      en:
+        - The OpenID provider is unavailable or returns invalid responses.
+        - Sign in with a local account. Check `openid.issuer`.
+      ru:
+        - Провайдер OpenID недоступен или возвращает некорректные ответы.
+        - Войдите под локальной учётной записью. Проверьте `openid.issuer`.
+    MM-USER-PASSKEY:
+      en:
+        - The browser did not create a passkey within five minutes.
+        - Retry at the URL in `console.public_url`.
+      ru:
+        - Браузер не создал ключ доступа за пять минут.
+        - Повторите попытку по адресу из `console.public_url`.
+    MM-USER-CODE:
+      en:
+        - The one-time code does not match the displayed key.
+        - Enter the key in the authenticator app again, and check the phone's clock.
+      ru:
+        - Одноразовый код не соответствует показанному ключу.
+        - Введите ключ в приложение заново и проверьте время на телефоне.
+    MM-USER-LOCKED:
+      en:
+        - The user name had five failed sign-ins from one IP address within 15 minutes, or too many from all addresses.
+        - Wait, or sign in from another address.
+      ru:
+        - Пять неудачных попыток входа под этим именем с одного IP-адреса за 15 минут или слишком много попыток со всех адресов.
+        - Подождите или войдите с другого адреса.
+    MM-USER-OPENID:
+      en:
+        - The password and role of an OpenID user cannot be set in medmost.
+        - Change them at the provider. To block the user, run `medmost user disable`.
+      ru:
+        - Пароль и роль пользователя OpenID нельзя задать в medmost.
+        - Измените их у провайдера. Заблокировать пользователя можно командой `medmost user disable`.
+    MM-USER-PASSWORD:
+      en:
+        - The password is shorter than 10 characters, longer than 200, or easy to guess.
+        - Use a passphrase of several unrelated words.
+      ru:
+        - Пароль короче 10 или длиннее 200 символов либо легко подбирается.
+        - Составьте пароль из нескольких не связанных между собой слов.
+    MM-USER-NAME:
+      en:
+        - The user name is invalid.
+        - Use lowercase Latin letters, digits, `.`, `-` and `_`.
+      ru:
+        - Недопустимое имя пользователя.
+        - Используйте строчные латинские буквы, цифры, `.`, `-` и `_`.
+    MM-USER-TAKEN:
+      en:
+        - The user name already exists.
+        - Choose another name. To change that user's password, run `medmost user passwd`.
+      ru:
+        - Имя пользователя занято.
+        - Выберите другое имя. Пароль существующего пользователя меняет `medmost user passwd`.
+    MM-USER-ROLE:
+      en:
+        - Unknown role.
+        - Use one of the listed roles.
+      ru:
+        - Неизвестная роль.
+        - Выберите роль из списка в сообщении.
+    MM-USER-SNILS:
+      en:
+        - A doctor's account has no valid SNILS, or a SNILS was given for another role.
+        - Run `medmost user role NAME doctor --snils SNILS`.
+      ru:
+        - У врача не указан корректный СНИЛС, либо СНИЛС указан для другой роли.
+        - Выполните `medmost user role ИМЯ doctor --snils СНИЛС`.
+    MM-USER-NONE:
+      en:
+        - The user does not exist.
+        - Check the name with `medmost user list`.
+      ru:
+        - Пользователь не найден.
+        - Проверьте имя командой `medmost user list`.
+    MM-USER-SELF:
+      en:
+        - You cannot disable your own account.
+        - Have another administrator disable it.
+      ru:
+        - Нельзя отключить собственную учётную запись.
+        - Обратитесь к другому администратору.
+    MM-WEB-NOT-FOUND:
+      en:
+        - The page or endpoint does not exist.
+        - Check the URL.
+      ru:
+        - Страница не найдена.
+        - Проверьте адрес.
+    MM-WEB-METHOD:
+      en:
+        - The endpoint does not support this HTTP method.
+        - See `/api/openapi.json`.
+      ru:
+        - Адрес не поддерживает этот метод HTTP.
+        - См. `/api/openapi.json`.
+    MM-WEB-TOO-LARGE:
+      en:
+        - The request body exceeds 1 MB.
+        - Split the data into several requests.
+      ru:
+        - Тело запроса больше 1 МБ.
+        - Разделите данные на несколько запросов.
+    MM-WEB-NOT-READY:
+      en:
+        - The service is not ready.
+        - Look up the codes listed in `reasons`.
+      ru:
+        - Сервис не готов к работе.
+        - Найдите на этой странице коды из поля `reasons`.
+    MM-WEB-INTERNAL:
+      en:
+        - An internal error occurred.
+        - Send the log line that contains this code to support.
+      ru:
+        - Внутренняя ошибка.
+        - Передайте в поддержку строку журнала работы с этим кодом.
+    MM-WEB-PORT:
+      en:
+        - The console's port is in use or not permitted.
+        - Free the port, or change `console.port`.
+      ru:
+        - Порт веб-консоли занят или недоступен.
+        - Освободите порт или измените `console.port`.

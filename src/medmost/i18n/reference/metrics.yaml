@@ -1,0 +1,19 @@
+# The Russian description of every metric. The English one is in metrics.py.
+# After a change, run `.venv/bin/python docs/build.py`.
+
+medmost_brakes: Действующие защитные остановки по кодам
+medmost_breaker: 1 для текущего состояния автоматического выключателя (circuit breaker)
+medmost_calls_per_minute: Число запросов за последнюю минуту
+medmost_certificate_days: Число дней до окончания срока действия сертификата
+medmost_decided_conflicts: Конфликты, разрешённые в пользу владельца поля
+medmost_deliveries: Доставки по состояниям
+medmost_delivery_seconds: Время от обнаружения изменения до подтверждения записи
+medmost_freshness_seconds: Число секунд с последнего чтения обеих систем
+medmost_observations_total: Полученные записи по результатам обработки
+medmost_pairs: Пары по состояниям
+medmost_poll_seconds: Длительность опроса одного типа данных
+medmost_state_bytes: Размер базы данных по таблицам; для SQLite — `all`
+medmost_system_reachable: 1, если на последний запрос получен ответ
+medmost_token_seconds: Число секунд до окончания срока действия токена
+medmost_webhooks_total: Полученные вебхуки по результатам обработки
+medmost_writes_total: Запросы на запись по результатам

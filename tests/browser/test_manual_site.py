@@ -1,0 +1,79 @@
+"""The documentation site in a browser: search, languages and external requests."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+import pytest_asyncio
+from aiohttp import web
+from playwright.async_api import expect
+
+from browser.watched import MARKS, Watched, chromium
+from support.manual_searches import SEARCHES
+from support.paths import ROOT
+from support.ports import free_port
+
+pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
+TIMEOUT_MS = 60_000
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def site(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[str, Watched]]:
+    """Build and serve the site. Yield its URL and a browser that records errors and external requests."""
+    folder: Path = tmp_path_factory.mktemp("site")
+    build = await asyncio.create_subprocess_exec(
+        sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir", folder, cwd=ROOT
+    )
+    assert await build.wait() == 0
+    server = web.Application()
+    server.router.add_static("/", folder)
+    runner, port = web.AppRunner(server), free_port()
+    await runner.setup()
+    await web.TCPSite(runner, "127.0.0.1", port).start()
+    try:
+        async with chromium() as watched:
+            yield f"http://127.0.0.1:{port}", watched
+    finally:
+        await runner.cleanup()
+
+
+@pytest.mark.parametrize("lang", ["en", "ru"])
+async def test_search_finds_the_right_page(site: tuple[str, Watched], lang: str) -> None:
+    url, watched = site
+    page = await watched.page(viewport={"width": 1400, "height": 900})
+    await page.goto(f"{url}/{lang}/glossary.html")
+    field, results = page.locator("[name=query]"), page.locator(".md-search-result__item > a")
+    found = {}
+    for query in SEARCHES[lang]:
+        await field.click()
+        await field.fill("")
+        await field.press("Backspace")  # the theme reads the field on a key event
+        await expect(results).to_have_count(0, timeout=TIMEOUT_MS)
+        await field.fill(query)
+        await field.press("End")
+        found[query] = await results.first.get_attribute("href", timeout=TIMEOUT_MS)
+    assert {query: (link or "").partition("#")[0] for query, link in found.items()} == {
+        query: f"{url}/{lang}/{name}.html" for query, name in SEARCHES[lang].items()
+    }
+    assert watched.complaints == []
+
+
+async def test_language_switch_opens_the_same_page_with_its_own_sidebar(site: tuple[str, Watched]) -> None:
+    url, watched = site
+    page = await watched.page(viewport={"width": 1400, "height": 900})
+    sidebar = page.locator(".md-sidebar--primary")
+    await page.goto(f"{url}/en/errors.html")
+    await expect(page.locator("html")).to_have_attribute("lang", "en")
+    await expect(sidebar.get_by_role("link", name="Quick start")).to_be_visible()
+    await expect(sidebar).not_to_contain_text("Быстрый старт")
+    await page.get_by_role("button", name="Select language").hover()
+    await page.get_by_role("link", name="Русский").click()
+    await expect(page).to_have_url(f"{url}/ru/errors.html", timeout=TIMEOUT_MS)
+    await expect(page.locator("html")).to_have_attribute("lang", "ru")
+    await expect(sidebar.get_by_role("link", name="Быстрый старт")).to_be_visible()
+    await expect(sidebar).not_to_contain_text("Quick start")
+    assert watched.complaints == []

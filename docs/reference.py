@@ -23,6 +23,7 @@ import typer
 import yaml
 
 from medmost.auth.roles import RIGHTS, Right
+from medmost.cli.command_names import ALIASES, SECTIONS
 from medmost.cli.help import translate
 from medmost.cli.main import app
 from medmost.config.settings import Config, Person
@@ -35,7 +36,7 @@ CATALOGS = Path("src/medmost/i18n/reference")
 ROOT = Path(__file__).parent.parent
 DERIVED_SETTINGS = {"folder", "references", "state.path"}
 """Fields that the loader computes. Users cannot set them."""
-COMMON_OPTIONS = {"--config", "--json", "--help"}
+COMMON_OPTIONS = {"--config", "--json", "--help", "--lang"}
 """Options that the page describes once, instead of under each command."""
 HEADERS = {
     "options": {"en": ("Argument or option", "Description"), "ru": ("Аргумент или параметр", "Описание")},
@@ -49,6 +50,7 @@ HEADERS = {
 }  # fmt: skip
 LABELS = {
     "required": {"en": "required", "ru": "обязателен"},
+    "alias": {"en": "Alias", "ru": "Синоним"},
     "default": {"en": "Default", "ru": "По умолчанию"},
     "public": {"en": "no sign-in", "ru": "без входа"},
 }
@@ -71,17 +73,22 @@ def commands(lang: str) -> str:
     if lang == "en":
         with patch.dict(os.environ, MEDMOST_LANG="en"):
             translate(root)
-    return "\n\n".join(
-        part for name in sorted(root.commands) for part in _command(root.commands[name], [name], lang)
-    )
+    parts = []
+    for section in SECTIONS:
+        parts.append(f"## {getattr(section, lang)}")
+        for name in section.commands:
+            parts += _command(root.commands[name], [name], lang)
+    return "\n\n".join(parts)
 
 
 def _command(command: Any, path: list[str], lang: str) -> Iterator[str]:
     if command.hidden:
         return
-    yield f"{'#' * (len(path) + 1)} medmost {' '.join(path)}"
+    yield f"{'#' * (len(path) + 2)} medmost {' '.join(path)}"
     if description := inspect.cleandoc(command.help or "").replace("\b", "").strip():
         yield "\n\n".join(" ".join(part.split()) for part in description.split("\n\n"))
+    if alias := ALIASES.get(" ".join(path)):
+        yield f"{LABELS['alias'][lang]}: `{alias}`."
     if hasattr(command, "commands"):
         for name in sorted(command.commands):
             yield from _command(command.commands[name], [*path, name], lang)

@@ -11,7 +11,6 @@ from medmost.app import (
     TEMPLATES_DIR,
     App,
     _collections,
-    _effective_system_settings,
     cipher_of,
     connect_exchanges,
     open_state,
@@ -29,7 +28,7 @@ from medmost.config.system_files import (
 from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import AgeLimits
 from medmost.domain.errors import Fatal, Transient
-from medmost.domain.record import BOTH, Doc, Fields, Side
+from medmost.domain.record import Doc, Fields, Side
 from medmost.features.booking.channel import FerChannel, Hub
 from medmost.features.booking.codes import load_codes
 from medmost.features.booking.local_visits import LocalRecords
@@ -43,7 +42,6 @@ from medmost.features.documents.remd.registration import Registration
 from medmost.features.notifications.forwarding import create_notifier
 from medmost.features.runs import store as runs
 from medmost.features.stages.transitions import start_needed_rounds
-from medmost.features.status.offline import record_startup
 from medmost.mapping import load_mappings, mapping_hash
 from medmost.mapping.compiler import KindMapping
 from medmost.metrics import Metrics
@@ -103,6 +101,7 @@ async def open_app(
     *,
     changing_channels: bool = False,
     rereads: bool = True,
+    for_command: bool = False,
 ) -> AsyncIterator[App]:
     """Open the database and the system clients, and yield the `App`. An SQLite database is locked meanwhile.
 
@@ -111,6 +110,8 @@ async def open_app(
             synchronized through. This is for commands that prepare a channel change.
         rereads: After a mapping change, remap all stored records before yielding. A running engine does this
             in the background instead.
+        for_command: The caller is a single command, which fails immediately if the database is locked. Any
+            other caller waits for a command to finish.
 
     Raises:
         Fatal: The database is in use, corrupt or from a newer release, or the configuration is invalid.
@@ -118,7 +119,10 @@ async def open_app(
     tune_gc()
     lock = StateLock(config.state.path)
     if not config.state.on_server:
-        lock.take()
+        if for_command:
+            lock.take(for_command=True)
+        else:
+            await lock.take_after_commands()
     try:
         app = await _build(config, clock)
         try:
@@ -132,12 +136,6 @@ async def open_app(
                     kind for kind, channel in _dedicated_channels(config).items() if channel == "remd"
                 ]
                 await app.database.write(lambda tx: app.drafts.check_editions(tx, document_kinds))
-                system_settings = _effective_system_settings(config, _collections(app.context))
-                names = {
-                    side: side_settings.collections
-                    for side, side_settings in zip(BOTH, system_settings, strict=True)
-                }
-                await app.database.write(lambda tx: record_startup(tx, app.context.cipher, config, names))
             yield app
         finally:
             await app.close()

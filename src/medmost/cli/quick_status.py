@@ -1,4 +1,4 @@
-"""A fast path for `medmost status` that does not import the other commands."""
+"""A fast path for `medmost status` that queries the running service without importing other commands."""
 
 from __future__ import annotations
 
@@ -6,19 +6,14 @@ import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
 
 import msgspec
 import orjson
 
 from medmost.domain.errors import MedmostError
-from medmost.features.status.schemas import ShowStatus
 from medmost.operations.progress import no_progress
 from medmost.terminal.config import load, print_config_warnings
 from medmost.terminal.control_client import ask
-
-if TYPE_CHECKING:
-    from medmost.config import Config
 
 
 class StatusOptions(msgspec.Struct):
@@ -30,14 +25,14 @@ def quick_status(args: Sequence[str]) -> int | None:
     """Run `status` and return its exit code.
 
     Return None without printing anything if the full CLI must handle the call. That is the case for any other
-    command line and after an error.
+    command line, if the service is not running, and after an error.
     """
     options = _parse_options(args)
     if options is None:
         return None
     try:
         config = load(options.config)
-        outcome = ask(config.folder, "status", {}, no_progress) or _offline_status(config)
+        outcome = ask(config.folder, "status", {}, no_progress)
     except MedmostError:
         return None
     if outcome is None:
@@ -53,16 +48,6 @@ def quick_status(args: Sequence[str]) -> int | None:
         use_configured_titles(config)
         (print_status if sys.stdout.isatty() else print_status_plain)(status)
     return code
-
-
-def _offline_status(config: Config) -> tuple[int, Any] | None:
-    """Read the status from the state database if no server is running."""
-    import asyncio
-
-    from medmost.features.status.offline import offline_status
-
-    status = asyncio.run(offline_status(config))
-    return None if status is None else (ShowStatus().exit_code(status), msgspec.to_builtins(status))
 
 
 def _parse_options(args: Sequence[str]) -> StatusOptions | None:

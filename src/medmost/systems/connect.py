@@ -28,7 +28,6 @@ from medmost.systems.gosuslugi.esia import ExtAppToken
 from medmost.systems.gosuslugi.system import Gosuslugi
 from medmost.systems.http.client import FORM_CONTENT_TYPE, TOKEN_PLACEHOLDER, HttpClient
 from medmost.systems.http.limits import CallLimits
-from medmost.systems.http.stdlib_transport import StdlibTransport
 from medmost.systems.http.tokens import TokenManager, TokenVault
 from medmost.systems.http.transport import Transport
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings, SystemSettings
@@ -260,13 +259,6 @@ def create_transport(settings: SystemSettings) -> AiohttpTransport:
 
     options = connection_options(settings.proxy, settings.proxy_password, settings.ca)
     return AiohttpTransport(connections=settings.in_flight, connect=settings.connect, way=options)
-
-
-def create_lightweight_transport(settings: SystemSettings) -> Transport:
-    """Create a transport for a few reads and logins, which take less time than importing aiohttp."""
-    if settings.proxy or settings.ca:
-        return create_transport(settings)
-    return StdlibTransport(partial(create_transport, settings), connect=settings.connect)
 
 
 def _create_token_keeper(side: Side, obtain: Obtain, vault: TokenVault, clock: Clock) -> TokenManager:

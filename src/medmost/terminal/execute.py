@@ -141,5 +141,5 @@ async def _perform_locally(
     from medmost.logging import configure
 
     configure(json=False)
-    async with open_app(config, changing_channels=operation in PREPARES_CHANNELS) as app:
+    async with open_app(config, changing_channels=operation in PREPARES_CHANNELS, for_command=True) as app:
         return await operate(app, operation, args, progress)

@@ -1,4 +1,4 @@
-"""Tests for the fast path of `medmost status`, which must match the full CLI without importing it."""
+"""Tests that `medmost status` is cheap while the service runs, and never prevents it from starting."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ import orjson
 import pytest
 import pytest_asyncio
 
+from medmost.store.backends.sqlite_lock import COMMAND, StateLock
 from support.e2e.acting import settled
-from support.e2e.processes import Systems, medmost, stand
+from support.e2e.processes import Systems, command, medmost, stand
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 VOLATILE_FIELDS = ("token_seconds", "last_ok", "skew_seconds", "calls_per_minute")
@@ -27,9 +28,9 @@ finally:
     print(*loaded, file=sys.stderr)
 """
 FORBIDDEN_MODULES = (
-    "typer", "pydantic", "rich", "sqlalchemy", "structlog", "lxml", "jinja2", "aiohttp", "medmost.app"
+    "typer", "pydantic", "rich", "sqlalchemy", "structlog", "lxml", "jinja2", "aiohttp", "medmost.app",
+    "asyncio", "cryptography", "sqlite3",
 )  # fmt: skip
-OFFLINE_MODULES = ("asyncio", "cryptography", "sqlite3")
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -43,7 +44,7 @@ async def run_status(systems: Systems, module: str = "medmost.cli.start") -> tup
 
     Return the result without its volatile fields, and the expensive modules that were imported.
     """
-    code = SCRIPT.format(module=module, names=FORBIDDEN_MODULES + OFFLINE_MODULES)
+    code = SCRIPT.format(module=module, names=FORBIDDEN_MODULES)
     environ = {**os.environ, **systems.environ, "MEDMOST_CONFIG": str(systems.folder)}
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-c", code, "status", "--json", env=environ, stdout=-1, stderr=-1
@@ -64,22 +65,14 @@ async def test_status_from_running_process_imports_no_heavy_modules(systems: Sys
         result, loaded = await run_status(systems)
         assert result["kinds"]["policy"]["pairs"] > 0
         assert not loaded
+        assert result.keys() == (await run_status(systems, "medmost.cli.main"))[0].keys()
 
 
-async def test_offline_status_matches_full_cli(systems: Systems) -> None:
-    full, _ = await run_status(systems, "medmost.cli.main")
-    quick, loaded = await run_status(systems)
-    assert quick == full
-    assert loaded <= set(OFFLINE_MODULES)
-
-
-async def test_changed_configuration_falls_back_to_full_cli(systems: Systems) -> None:
-    await run_status(systems)
-    file = systems.folder / "medmost.toml"
-    text = file.read_text()
-    file.write_text(text + "\n")
-    try:
-        assert "medmost.app" in (await run_status(systems))[1]
-        assert "medmost.app" not in (await run_status(systems))[1]
-    finally:
-        file.write_text(text)
+async def test_service_starts_while_a_command_holds_the_database(systems: Systems) -> None:
+    await command(systems, "status")
+    assert (systems.folder / "state.db.lock").read_bytes() == COMMAND
+    probe = StateLock(systems.folder / "state.db")
+    probe.take(for_command=True)
+    asyncio.get_running_loop().call_later(2, probe.release)
+    async with medmost(systems, poll=(3600, 3600)) as running:
+        assert (await running.status())["kinds"]

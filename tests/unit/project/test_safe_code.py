@@ -49,7 +49,6 @@ OPENS_A_CONNECTION = re.compile(
 )
 CONNECTING_MODULES = {
     "aiohttp_transport.py": "systems",
-    "stdlib_transport.py": "systems",
     "registration.py": "systems",
     "oidc.py": "openid.issuer",
     "postgresql_connection.py": "state.url",

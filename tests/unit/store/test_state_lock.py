@@ -1,12 +1,14 @@
-"""The error for a locked database explains why it is locked."""
+"""The service waits for a command's lock, and the error for any other lock explains the cause."""
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
 
 from medmost.domain.errors import Fatal
+from medmost.store.backends import sqlite_lock
 from medmost.store.backends.sqlite_lock import UPDATES, StateLock, updating
 
 
@@ -34,3 +36,20 @@ def test_marker_of_killed_upgrade_is_cleared(tmp_path: Path) -> None:
     lock.take()
     assert "stop it or talk to it" in lock_error(state)
     lock.release()
+
+
+async def test_service_waits_for_a_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sqlite_lock, "MAX_UNMARKED_ATTEMPTS", 1)
+    state = tmp_path / "state.db"
+    command, service = StateLock(state), StateLock(state)
+    command.take(for_command=True)
+    waiting = asyncio.create_task(service.take_after_commands())
+    with updating(state):
+        await asyncio.sleep(0.05)
+    await asyncio.sleep(0.05)
+    assert not waiting.done()
+    command.release()
+    await waiting
+    with pytest.raises(Fatal, match="MM-STATE-BUSY"):  # a second service does not wait for the first
+        await StateLock(state).take_after_commands()
+    service.release()

@@ -1,7 +1,7 @@
 """The synchronization status: the overview, traffic statistics and the shift report.
 
 `collect` gathers the status, `attention` groups the problems that need an operator, and `presenters` formats
-both for the console. `offline` is the fast path for `medmost status` when no server is running.
+both for the console.
 
 - Commands: `medmost status`, `medmost sync`, `medmost shift`
 - Pages: `/`, `/wall`, `/shift`, with live updates from `/events` and `/counts`

@@ -2,17 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
 import fcntl
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
+
+import structlog
 
 from medmost.domain.errors import Fatal
 from medmost.files.access import inherit_owner, make_directory, reason
 
 UPDATES = b"updates"
 """The contents of the lock file while its holder is upgrading the database."""
+COMMAND = b"command"
+"""The contents of the lock file if its holder is a single command, which releases it soon."""
+RETRY_SECONDS = 0.02
+MAX_UNMARKED_ATTEMPTS = 50
+"""A command marks the file just after locking it, so an unmarked file is checked several times."""
+
+log = structlog.get_logger()
 
 
 class StateLock:
@@ -22,7 +32,7 @@ class StateLock:
         self._path = _file(state)
         self._handle: int | None = None
 
-    def take(self) -> None:
+    def take(self, *, for_command: bool = False) -> None:
         """Acquire the lock without waiting.
 
         Raises:
@@ -55,8 +65,34 @@ class StateLock:
                 "Состояние уже открыто другим процессом medmost: остановите его или обратитесь к нему",
                 "another medmost process holds this state: stop it or talk to it",
             ) from None
-        os.ftruncate(handle, 0)  # a killed process may have left the upgrade marker
+        os.ftruncate(handle, 0)  # a killed process may have left its marker
+        if for_command:
+            with suppress(OSError):  # a full disk must not prevent commands that only read
+                os.write(handle, COMMAND)
         self._handle = handle
+
+    async def take_after_commands(self) -> None:
+        """Acquire the lock, waiting for as long as commands hold it.
+
+        Raises:
+            Fatal: As in `take`, if the holder is not a command.
+        """
+        unmarked_attempts, logged = 0, False
+        while True:
+            try:
+                self.take()
+                return
+            except Fatal as error:
+                if error.code != "MM-STATE-BUSY":
+                    raise
+                held_by_command = self._path.read_bytes().endswith(COMMAND)
+                unmarked_attempts = 0 if held_by_command else unmarked_attempts + 1
+                if unmarked_attempts >= MAX_UNMARKED_ATTEMPTS:
+                    raise
+            if held_by_command and not logged:
+                log.info("waiting for a command to release the database")
+                logged = True
+            await asyncio.sleep(RETRY_SECONDS)
 
     def release(self) -> None:
         if self._handle is not None:
@@ -71,11 +107,12 @@ def updating(state: Path) -> Iterator[None]:
     if not file.exists():  # the database is not shared, as with a copy or a test file
         yield
         return
-    file.write_bytes(UPDATES)
+    holder = file.read_bytes()
+    file.write_bytes(UPDATES + holder)
     try:
         yield
     finally:
-        file.write_bytes(b"")
+        file.write_bytes(holder)
 
 
 def _file(state: Path) -> Path:

@@ -1,7 +1,6 @@
 """The transport interface, which sends one HTTP request and returns its response.
 
-It is implemented by `aiohttp_transport` and `stdlib_transport`. Tests and the simulation provide their own
-implementations.
+It is implemented by `aiohttp_transport`. Tests and the simulation provide their own implementations.
 """
 
 from __future__ import annotations

@@ -129,15 +129,17 @@ def version(json: Json = False) -> None:
 
 @app.command()
 def completion(
+    context: typer.Context,
     shell: Annotated[Literal["bash", "zsh", "fish"], typer.Argument(help="командная оболочка")],
 ) -> None:
     """Вывести скрипт автодополнения для командной оболочки.
 
     Чтобы включить автодополнение в Bash, добавьте в ~/.bashrc строку: eval "$(medmost completion bash)"
     """
-    from typer.completion import get_completion_script  # type: ignore[attr-defined]  # not in its __all__
+    from typer.completion import completion_init, shell_complete  # type: ignore[attr-defined]  # re-exported
 
-    out.print(get_completion_script(prog_name="medmost", complete_var=COMPLETE_VARIABLE, shell=shell))
+    completion_init()
+    shell_complete(context.find_root().command, {}, "medmost", COMPLETE_VARIABLE, f"source_{shell}")
 
 
 app.command("demo")(demo)

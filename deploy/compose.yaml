@@ -1,36 +1,45 @@
-# medmost past one machine's worth of work: PostgreSQL, any number of workers, and by profile a broker and monitoring.
+# medmost with PostgreSQL and any number of workers. Profiles add a message broker and monitoring.
 #
-#   docker compose -f deploy/compose.yaml up -d                                        state on PostgreSQL, no broker
+#   docker compose -f deploy/compose.yaml up -d                                        PostgreSQL, no broker
 #   docker compose -f deploy/compose.yaml --profile rabbitmq --profile monitoring up -d
 #   docker compose -f deploy/compose.yaml up -d --scale deliver=4
 #
-# Before: copy deploy/example.env to deploy/.env and fill it in; put the configuration (`medmost init`) into MEDMOST_FOLDER.
+# First copy deploy/example.env to deploy/.env, fill it in, and create the configuration (`medmost init`) in MEDMOST_FOLDER.
 name: medmost
 
 x-medmost: &medmost
   image: ${MEDMOST_IMAGE:-medmost}
   build: {context: .., dockerfile: deploy/Dockerfile, target: production}
   restart: unless-stopped
-  stop_grace_period: 60s # what is on the wire is answered for
+  stop_grace_period: 60s # in-flight requests are completed
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
   environment: &environment
     POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?see example.env}
     BROKER_PASSWORD: ${BROKER_PASSWORD:-}
     MEDMOST_STATE__URL: postgresql://medmost@postgresql/medmost
-    MEDMOST_STATE__PASSWORD: env:POSTGRES_PASSWORD # not within the address, where some signs have another meaning
+    MEDMOST_STATE__PASSWORD: env:POSTGRES_PASSWORD # outside the URL, so that it needs no percent-encoding
     MEDMOST_QUEUE__URL: ${MEDMOST_QUEUE_URL:-embedded:}
     MEDMOST_QUEUE__PASSWORD: ${BROKER_PASSWORD:+env:BROKER_PASSWORD}
     MEDMOST_CONSOLE__HOST: 0.0.0.0
     MEDMOST_CONSOLE__PUBLIC_URL: ${MEDMOST_PUBLIC_URL:?see example.env}
-  volumes: ["${MEDMOST_FOLDER:-./medmost}:/etc/medmost"]
+    # A reverse proxy on this host connects from the gateway of the Compose network.
+    MEDMOST_CONSOLE__TRUSTED_PROXIES: '["${MEDMOST_GATEWAY:-172.30.88.1}"]'
+    MEDMOST_NOTICES__DISK_PATHS: '["/mnt/postgresql"]'
+  volumes:
+    - ${MEDMOST_FOLDER:-./medmost}:/etc/medmost
+    - ${MEDMOST_AUDIT_FOLDER:-/mnt/audit}:/mnt/audit # for journal.file
+    # Mounted only to measure free space. The files belong to PostgreSQL's user, so medmost cannot read them.
+    - postgresql:/mnt/postgresql:ro,nocopy
   depends_on:
     postgresql: {condition: service_healthy}
 
 services:
-  # One process serves people and takes webhooks, polls and keeps house; the others are there to deliver, and to step in.
+  # One process serves the console and webhooks, polls and runs housekeeping. The others deliver, and take over if it stops.
   medmost:
     <<: *medmost
     command: [worker, --roles, "poll,receive,relay,schedule,audit,notify,console"]
-    ports: ["127.0.0.1:8800:8800"] # behind a proxy with https
+    ports: ["127.0.0.1:8800:8800"] # for the reverse proxy in nginx/medmost.conf
     healthcheck:
       test: [CMD, python, -c, "import urllib.request as r; r.urlopen('http://127.0.0.1:8800/health/live', timeout=5)"]
       interval: 15s
@@ -41,7 +50,7 @@ services:
   deliver:
     <<: *medmost
     command: [worker, --roles, "poll,relay,deliver,schedule"]
-    environment: {<<: *environment, MEDMOST_METRICS__PORT: "8801"} # read by Prometheus
+    environment: {<<: *environment, MEDMOST_METRICS__PORT: "8801"} # scraped by Prometheus
     deploy: {replicas: 2}
 
   postgresql:
@@ -49,13 +58,14 @@ services:
     restart: unless-stopped
     shm_size: 256m
     environment:
-      POSTGRES_USER: medmost
       POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?see example.env}
       POSTGRES_INITDB_ARGS: --data-checksums --locale=C.UTF-8
     command: [postgres, -c, max_connections=200, -c, shared_buffers=1GB, -c, max_wal_size=8GB, -c, wal_compression=on]
-    volumes: ["postgresql:/var/lib/postgresql/data"]
+    volumes:
+      - postgresql:/var/lib/postgresql/data
+      - ./postgresql/init.sql:/docker-entrypoint-initdb.d/medmost.sql:ro # creates the unprivileged role
     healthcheck:
-      test: [CMD, pg_isready, -U, medmost]
+      test: [CMD, pg_isready, -h, 127.0.0.1, -U, medmost] # TCP is enabled only after init.sql has run
       interval: 5s
       retries: 12
 
@@ -64,7 +74,9 @@ services:
     profiles: [rabbitmq]
     image: rabbitmq:4
     restart: unless-stopped
-    hostname: rabbitmq # its data lies under this name
+    hostname: rabbitmq # the name of its data directory
+    # Compose evaluates ${NAME:?} even if the profile is disabled, so the container checks the password instead.
+    entrypoint: [sh, -c, ': "$${RABBITMQ_DEFAULT_PASS:?set BROKER_PASSWORD in .env}"; exec docker-entrypoint.sh rabbitmq-server']
     environment:
       RABBITMQ_DEFAULT_USER: medmost
       RABBITMQ_DEFAULT_PASS: ${BROKER_PASSWORD:-}
@@ -94,14 +106,30 @@ services:
     ports: ["127.0.0.1:9090:9090"]
     volumes: ["./prometheus:/etc/prometheus:ro", "prometheus:/prometheus"]
 
+  # Enter your mail server and recipients in alertmanager/alertmanager.yml.
+  alertmanager:
+    profiles: [monitoring]
+    image: prom/alertmanager:v0.28.1
+    restart: unless-stopped
+    ports: ["127.0.0.1:9093:9093"]
+    volumes: ["./alertmanager:/etc/alertmanager:ro", "alertmanager:/alertmanager"]
+
   grafana:
     profiles: [monitoring]
     image: grafana/grafana:12.1.0
     restart: unless-stopped
     ports: ["127.0.0.1:3000:3000"]
+    entrypoint: [sh, -c, ': "$${GF_SECURITY_ADMIN_PASSWORD:?set GRAFANA_PASSWORD in .env}"; exec /run.sh']
     environment:
       GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:-}
       GF_ANALYTICS_REPORTING_ENABLED: "false"
     volumes: ["./grafana/provisioning:/etc/grafana/provisioning:ro", "./grafana/dashboards:/var/lib/grafana/dashboards:ro", "grafana:/var/lib/grafana"]
 
-volumes: {postgresql: {}, rabbitmq: {}, kafka: {}, prometheus: {}, grafana: {}}
+networks:
+  default:
+    ipam:
+      config:
+        - subnet: ${MEDMOST_SUBNET:-172.30.88.0/24}
+          gateway: ${MEDMOST_GATEWAY:-172.30.88.1}
+
+volumes: {postgresql: {}, rabbitmq: {}, kafka: {}, prometheus: {}, alertmanager: {}, grafana: {}}

@@ -1,46 +1,61 @@
-# What medmost tells its contacts by itself is not repeated here: these watch medmost from outside.
+# These rules monitor medmost from outside and supplement its own notifications. Tests: alerts_test.yml.
 groups:
   - name: medmost
     rules:
       - alert: MedmostIsSilent
-        expr: up{job="medmost"} == 0
+        expr: up{job="medmost"} == 0 or absent(up{job="medmost"})
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: medmost не отвечает / medmost does not answer
+          summary: medmost не отвечает / medmost is not responding
+      # A stopped container disappears from service discovery, so `up == 0` does not match it.
+      - alert: MedmostWorkersAbsent
+        expr: >-
+          absent(medmost_role{role="deliver"}) or absent(medmost_role{role="poll"})
+          or absent(medmost_role{role="schedule"}) or absent(medmost_role{role="notify"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "нет ни одного процесса с ролью {{ $labels.role }} / no process has the role {{ $labels.role }}"
+      - alert: MedmostDeliveriesOverdue
+        expr: max by (system) (medmost_oldest_due_delivery_seconds) > 900
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.system }}: изменения ждут отправки больше 15 минут / changes are more than 15 minutes overdue"
       - alert: MedmostOutOfDate
         expr: max by (kind) (medmost_freshness_seconds) > 1800
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.kind }}: сведениям больше получаса / what is known is half an hour old"
+          summary: "{{ $labels.kind }}: данные не обновлялись больше 30 минут / the data is more than 30 minutes old"
       - alert: MedmostSystemAway
         expr: medmost_system_reachable == 0
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.system }} не отвечает / does not answer"
+          summary: "{{ $labels.system }} не отвечает / is not responding"
       - alert: MedmostDeadDeliveries
         expr: medmost_deliveries{state="dead"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: записи ждут человека / records wait for a person
+          summary: есть недоставленные записи, нужен оператор / failed deliveries need an operator
       - alert: MedmostBacklogGrows
         expr: medmost_deliveries{state="due"} > 10000 and deriv(medmost_deliveries{state="due"}[15m]) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: очередь растёт, добавьте процессы deliver / the backlog grows, add deliver processes
+          summary: очередь растёт, добавьте процессы deliver / the backlog is growing, add deliver workers
       - alert: MedmostBrake
         expr: sum(medmost_brakes) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: обмен остановлен до решения человека / the exchange stands still until a person has looked
+          summary: сработала защитная остановка / a safety stop is active
       - alert: MedmostStateGrows
         expr: predict_linear(medmost_state_bytes[1d], 30 * 86400) > 2 * medmost_state_bytes and medmost_state_bytes > 1e10
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.table }} удвоится за месяц: проверьте keep.* / will double in a month: look at keep.*"
+          summary: "{{ $labels.table }} удвоится за месяц: проверьте keep.* / will double in a month: check keep.*"

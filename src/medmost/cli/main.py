@@ -27,8 +27,7 @@ from medmost.features.erasure.cli import erase
 from medmost.features.pairs.cli import pairs_app
 from medmost.features.runs.migration.cli import audit, migrate
 from medmost.features.stages.schemas import SetPause
-from medmost.features.state.cli import print_restored, restore_summary
-from medmost.features.state.schemas import Backup
+from medmost.features.state.cli import back_up_state, print_restored, restore_summary
 from medmost.features.status.cli import (
     print_shift,
     print_status,
@@ -308,7 +307,7 @@ def backup(
     json: Json = False,
 ) -> None:
     """Создать резервную копию базы данных без остановки сервиса."""
-    act(config, Backup(file=str(file.resolve())), json)
+    back_up_state(config, file, json)
 
 
 @app.command()

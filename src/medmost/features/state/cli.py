@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import closing
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
 import typer
 from rich.table import Table
 
 from medmost.domain.errors import Fatal
+from medmost.features.state.schemas import Backup
 from medmost.terminal.config import load_command_config
-from medmost.terminal.execute import finish
+from medmost.terminal.execute import act, finish
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import err, localized, out, print_localized
 
@@ -183,6 +185,21 @@ async def _look(config: Settings, look: Callable[[Transaction], T]) -> T:
         raise Fatal("MM-CLI-STATE", "Состояния ещё нет", "the state database does not exist yet")
     with closing(sqlite3.connect(f"{config.state.path.absolute().as_uri()}?mode=ro", uri=True)) as file:
         return look(file)
+
+
+def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
+    """Write the backup from this process, because a sandboxed service sees a different file system."""
+    from medmost.store.backends.sqlite_backup import back_up
+    from medmost.store.backends.sqlite_errors import by_its_own_means
+    from medmost.terminal.results import print_confirmation
+
+    config, target = load_command_config(folder), file.resolve()
+    if config.state.on_server:
+        raise by_its_own_means()
+    if not config.state.path.exists():  # the operation creates the database first
+        act(folder, Backup(file=str(target)), as_json)
+    back_up(config.state.path, target)
+    finish((0, {"file": str(target)}), as_json, at_terminal=print_confirmation)
 
 
 def restore_summary(result: Restored) -> dict[str, Any]:

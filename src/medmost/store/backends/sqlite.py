@@ -18,7 +18,7 @@ from traceback import clear_frames
 from medmost.domain.errors import Unusable
 from medmost.files.access import inherit_owner, make_directory
 from medmost.store import rollback
-from medmost.store.backends.sqlite_backup import write_copy
+from medmost.store.backends.sqlite_backup import back_up
 from medmost.store.backends.sqlite_errors import damaged, file_trouble, is_io_error
 from medmost.store.database import Database, T, Work
 from medmost.store.schema import upgrade
@@ -174,15 +174,12 @@ class SqliteDatabase(Database):
             await asyncio.get_running_loop().run_in_executor(thread, shrink)
 
     async def backup(self, target: Path) -> None:
-        """Write a consistent copy with SQLite's online backup API.
+        """Write a consistent copy through a separate connection, so that writes continue meanwhile.
 
         Raises:
             Fatal: The copy cannot be written.
         """
-        loop = asyncio.get_running_loop()
-        await loop.run_in_executor(
-            self._writer_thread, write_copy, self._open_connection(self._writer), target
-        )
+        await asyncio.to_thread(back_up, self.path, target)
 
     async def close(self) -> None:
         """Close each connection on the thread that uses it, so that a running query finishes first."""

@@ -19,10 +19,16 @@ _UNUSABLE = {
 
 
 def file_trouble(path: Path, error: BaseException | None) -> Unusable | None:
-    """Return an Unusable error for a corrupt or inaccessible file, or None for any other error."""
+    """Return an Unusable error for a corrupt, locked or inaccessible file, and otherwise None."""
     code = getattr(error, "sqlite_errorcode", 0) & 0xFF  # the primary result code, without the extended bits
     if code in _DAMAGED:
         return damaged(path)
+    if code == sqlite3.SQLITE_BUSY:
+        return Unusable(
+            "MM-STATE-CONTENDED",
+            f"Другая программа слишком долго блокирует базу состояния {path.name}: закройте её",
+            f"another program has locked the state database {path.name} for too long: close it",
+        )
     if code in _UNUSABLE:
         ru, en = reason(path, error, ours=True) if isinstance(error, Exception) else ("", "")
         return Unusable(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
 from collections import Counter
@@ -41,11 +42,14 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
 
     Raises:
         Fatal: MM-ERASE-NOBODY if no patient has this number, or MM-ERASE-ACT if the certificate cannot be
-            written.
+            written. MM-KEY-READONLY if the patient's key cannot be removed from the key file.
     """
     number, actor = parse.policy_number(request.policy), request.actor
     act = await app.database.read(lambda tx: _act(tx, app, number or request.policy, actor))
     act.reason = request.reason
+    key_file = app.context.cipher.people
+    if key_file is not None:
+        await asyncio.to_thread(key_file.check_writable)
     file = Path(request.file) if request.file else _kept_act(app, act.id)
     try:
         if not request.file:
@@ -69,6 +73,8 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
     ):  # these cache policy digests and only speed up audits
         notes.unlink(missing_ok=True)
     _write(file, f"{entry}\n", os.O_APPEND)
+    if key_file is not None and key_file.unsaved is not None:
+        raise key_file.unsaved
     before = act.open_copies.isoformat(timespec="minutes") if act.open_copies else None
     return ErasedPerson(str(file), act.id, act.records, act.clear_from.date().isoformat(), before)
 

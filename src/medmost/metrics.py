@@ -69,6 +69,10 @@ class Metrics:
             "freshness_seconds", "Seconds since both sides were last read", ["kind"]
         )
         self._deliveries = self._gauge("deliveries", "Deliveries by state", ["state"])
+        self._oldest_due = self._gauge(
+            "oldest_due_delivery_seconds", "Age of the oldest delivery that is ready to be sent", system
+        )
+        self._roles = self._gauge("role", "1 for each role of this process", ["role"])
         self._reachable = self._gauge("system_reachable", "1 if the last request received a response", system)
         self._breaker = self._gauge("breaker", "1 for the current circuit breaker state", [*system, "state"])
         self._token = self._gauge("token_seconds", "Seconds until the access token expires", system)
@@ -115,6 +119,15 @@ class Metrics:
         for brake in status.get("brakes", []):
             self._brakes.labels(label("brake", brake["code"])).inc()
         self._decided.set(status.get("decided_conflicts", 0))
+
+    def set_roles(self, roles: Iterable[str]) -> None:
+        """Set the roles of this process. They are validated at startup, so they are a fixed set."""
+        for role in sorted(roles):
+            self._roles.labels(role).set(1)
+
+    def set_oldest_due(self, seconds_by_system: Mapping[str, float]) -> None:
+        for system, seconds in seconds_by_system.items():
+            self._oldest_due.labels(label("system", system)).set(round(seconds))
 
     def set_sizes(self, sizes: Mapping[str, int]) -> None:
         """Set the size of each table in bytes. The table names are a fixed set from the schema."""

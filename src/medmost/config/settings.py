@@ -98,6 +98,7 @@ class Console(_Section, frozen=True, kw_only=True):
 
     Attributes:
         public_url: The URL to which both systems send webhooks, if it differs from the listening address.
+            It must not contain a path.
         second_factor: The roles that must also enter a code from an authenticator app to log in.
         cards_an_hour: The number of distinct records that a user may view per hour before having to give a
             reason. 0 disables the limit.
@@ -245,6 +246,8 @@ class Notices(_Section, frozen=True, kw_only=True):
         night: A window in which only critical notifications are sent. The others are sent when it ends.
         heartbeat: A URL that is requested every `heartbeat_every` seconds, so that an external monitor can
             detect that medmost has stopped.
+        disk_paths: Directories whose disks are checked for `disk_free` too, such as PostgreSQL's volume. The
+            disks of the configuration directory and of an SQLite database are always checked.
         hosts: The hosts (``host`` or ``host:port``) that are allowed in addresses entered in the console, in
             addition to those in `contacts.people`. None allows any internet host.
         mail, telegram, phone: Apprise URL templates, with ``{to}`` as the placeholder for the recipient.
@@ -255,6 +258,7 @@ class Notices(_Section, frozen=True, kw_only=True):
     heartbeat: str = ""
     heartbeat_every: float = 60
     disk_free: float = 1.0  # notify if the database's disk has less free space than this, in GB
+    disk_paths: tuple[str, ...] = ()
     lang: Literal["ru", "en"] = "ru"
     hosts: tuple[str, ...] | None = None
     mail: str = ""

@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from urllib.parse import SplitResult, quote, urlsplit
 
+NO_PATH_MESSAGE = (
+    "console.public_url не может содержать путь: выделите отдельный адрес вида https://имя[:порт]",
+    "console.public_url cannot contain a path: use a dedicated address like https://name[:port]",
+)
+
 
 def split_url(address: str) -> SplitResult:
     """Split a URL. If it cannot be parsed, for example because of an unmatched ``[``, all parts are empty."""
@@ -22,6 +27,10 @@ def is_web_url(address: str) -> bool:
         return False
     extra = parts.query or parts.fragment or any(char.isspace() for char in address)
     return valid_host and parts.scheme in ("http", "https") and not extra
+
+
+def has_path(address: str) -> bool:
+    return bool(split_url(address).path.strip("/"))
 
 
 def is_postgresql(address: str) -> bool:

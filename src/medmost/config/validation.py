@@ -14,7 +14,15 @@ from medmost.config.errors import ConfigErrors, Key, dotted
 from medmost.config.secrets import KEYS
 from medmost.config.settings import EVENTS, Config, known_kinds
 from medmost.config.type_check import Locator
-from medmost.config.urls import has_unescaped_password, is_postgresql, is_proxy, is_web_url, split_url
+from medmost.config.urls import (
+    NO_PATH_MESSAGE,
+    has_path,
+    has_unescaped_password,
+    is_postgresql,
+    is_proxy,
+    is_web_url,
+    split_url,
+)
 from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.errors import Fatal
 from medmost.domain.rollout import THRESHOLDS
@@ -147,6 +155,8 @@ class Rules:
             )
         if config.console.public_url and not is_web_url(config.console.public_url):
             self._report(("console", "public_url"), *WEB_URL_MESSAGE)
+        elif has_path(config.console.public_url or ""):
+            self._report(("console", "public_url"), *NO_PATH_MESSAGE)
         if config.metrics.port is not None and not 0 < config.metrics.port <= 65535:
             self._report(
                 ("metrics", "port"), "порт — число от 1 до 65535", "a port is a number from 1 to 65535"

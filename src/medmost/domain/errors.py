@@ -5,7 +5,7 @@
     ├── Stale        reload and merge again: the record was modified concurrently (409, 412)
     ├── Refused      hold for manual review: the system rejected the request permanently (4xx)
     └── Fatal        stop: the configuration, credentials or state are invalid
-        └── Unusable  the state database failed: the process exits and the stored rows remain
+        └── Unusable  the state database failed: work stops and the stored rows remain
 
 Every error has a stable code (``MM-…``) and a message in Russian and English. Messages never contain personal
 data. They identify an object by its kind and a masked key.
@@ -93,5 +93,6 @@ class Fatal(MedmostError):
 class Unusable(Fatal):
     """A failure of the state database.
 
-    It must never be handled as a failure of a remote system. The process that encounters it exits.
+    It must never be handled as a failure of a remote system. A command that encounters it exits. A server
+    process reopens the database if the failure is temporary (`server.recovering`), and otherwise exits.
     """

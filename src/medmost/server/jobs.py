@@ -13,6 +13,7 @@ from typing import Any, Final
 import structlog
 
 from medmost.app import App, status_events
+from medmost.config import Config
 from medmost.domain.record import Side
 from medmost.features.documents.dry_run import PlannedDocuments
 from medmost.features.insurance.checker import PolicyChecker
@@ -29,7 +30,9 @@ from medmost.features.status.collect import status
 from medmost.operations.progress import Operate
 from medmost.store.controls import stages
 from medmost.store.history import counters, throughput
+from medmost.store.records import overdue
 from medmost.store.sizes import size_metrics
+from medmost.store.transaction import Transaction
 from medmost.sync.outbound.smev_replies import SmevReplyConsumer
 
 log = structlog.get_logger()
@@ -50,6 +53,7 @@ def jobs(
 
     A job that must run in only one process at a time acquires its own lease.
     """
+    app.metrics.set_roles(roles)
     coroutines = [
         app.engine.run(stop, roles),
         app.agreed.keep(stop),
@@ -90,10 +94,17 @@ async def refresh_metrics(app: App, stop: asyncio.Event) -> None:
                 app.metrics.observed(system, kind, account, max(0, increase))  # a rollback lowers counters
         previous = current
         app.metrics.set_status(await status(app.engine))
+        app.metrics.set_oldest_due(await app.database.read(partial(_oldest_due, app=app)))
         if app.context.clock.now() - sized_at >= SIZES_SECONDS:
             sized_at = app.context.clock.now()
             app.metrics.set_sizes(await app.database.read(size_metrics))
         await paused(stop, METRICS_SECONDS)
+
+
+def _oldest_due(tx: Transaction, app: App) -> dict[str, float]:
+    context = app.context
+    in_maintenance = [side.value for side in Side if context.in_maintenance(side)]
+    return overdue.oldest_due_seconds(tx, context.mappings, context.clock.now(), in_maintenance)
 
 
 async def save_throughput(app: App, stop: asyncio.Event) -> None:
@@ -113,13 +124,25 @@ async def check_certificate_and_disk(app: App, stop: asyncio.Event) -> None:
     while not stop.is_set():
         now = datetime.fromtimestamp(app.context.clock.now(), UTC)
         days = app.systems[Side.GOSUSLUGI].health().certificate_days
-        free = shutil.disk_usage(app.config.folder).free
+        free = await asyncio.to_thread(free_disk_bytes, app.config)
         for event in (
             *certificate_events(days, Side.GOSUSLUGI.value, now),
             disk_event(free, app.config.notices.disk_free, now),
         ):
             await app.notifier.event(event)
         await paused(stop, ROUNDS_SECONDS)
+
+
+def free_disk_bytes(config: Config) -> int:
+    """Return the free space on the fullest disk that medmost depends on, or 0 if one is inaccessible."""
+    paths = [config.folder, *(config.folder / path for path in config.notices.disk_paths)]
+    if not config.state.on_server:
+        paths.append(config.state.path)
+    try:
+        return min(shutil.disk_usage(path).free for path in paths)
+    except OSError as error:
+        log.warning("cannot measure free disk space", path=str(error.filename), reason=error.strerror)
+        return 0
 
 
 async def end_pauses_in_time(app: App, stop: asyncio.Event) -> None:

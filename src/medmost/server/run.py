@@ -40,6 +40,7 @@ from medmost.operations.progress import Operate, Progress
 from medmost.server.control_socket import serve_control
 from medmost.server.http import serve
 from medmost.server.jobs import jobs
+from medmost.server.recovering import serve_through_outages
 from medmost.sync.engine.roles import ALL
 from medmost.sync.inbound.webhooks import STATUS
 from medmost.systems.connect import connect_login
@@ -57,10 +58,12 @@ async def run(config: Config) -> None:
     Raises:
         Fatal: The state database is locked by another process or is unusable.
     """
-    async with open_once_key_is_there(config) as app:
-        stop = stop_on_signals()
+
+    async def perform(app: App, stop: asyncio.Event) -> None:
         await prepare_broker(app)
         await serve_app(app, stop)
+
+    await serve_through_outages(config, open_once_key_is_there, perform, stop_on_signals, has_console=True)
 
 
 @asynccontextmanager

@@ -14,6 +14,7 @@ from medmost.domain.errors import Fatal
 from medmost.features.booking.runner import Booking
 from medmost.server.control_socket import serve_control
 from medmost.server.jobs import SERVES, jobs, paused
+from medmost.server.recovering import serve_through_outages
 from medmost.server.run import (
     citizens_page,
     console_ports,
@@ -43,10 +44,14 @@ async def work(config: Config, roles: frozenset[str]) -> None:
             "Несколько процессов работают только с PostgreSQL: задайте state.url или запустите medmost run",
             "several processes need PostgreSQL: set state.url, or start `medmost run`",
         )
-    async with open_once_key_is_there(config) as app:
-        stop = stop_on_signals()
+
+    async def perform(app: App, stop: asyncio.Event) -> None:
         await prepare_broker(app)
         await _perform(app, stop, roles)
+
+    await serve_through_outages(
+        config, open_once_key_is_there, perform, stop_on_signals, has_console=bool(roles & SERVES)
+    )
 
 
 async def ask_both(app: App, stop: asyncio.Event) -> None:

@@ -93,6 +93,9 @@ class Database(ABC):
     def use_password(self, password: str | None) -> None:  # noqa: B027  # SQLite has no password
         """Set the password for new connections to the server. Existing connections remain open."""
 
+    def stop_waiting(self) -> None:  # noqa: B027  # a file is never unreachable
+        """Fail immediately instead of waiting for an unavailable server, because the process is stopping."""
+
     async def forget_pages(self) -> None:  # noqa: B027  # a server manages its own cache
         """Release this process's page cache to free memory for other work."""
 

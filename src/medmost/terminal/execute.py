@@ -125,6 +125,8 @@ def exit_for_error(error: MedmostError) -> typer.Exit:
         "MM-STAGE",
         "MM-ENTRY",
         "MM-STATE-BUSY",
+        "MM-STATE-ENCODING",
+        "MM-STATE-POOLER",
         "MM-AUDIT-REPORT",
         "MM-ACC-ANSWER",
         "MM-USER",

@@ -49,10 +49,10 @@ def optional_user(request: WebRequest) -> SignedInUser | None:
 def client_address(request: WebRequest) -> str:
     """Return the client's IP address.
 
-    With HTTPS, the console runs behind a reverse proxy that appends the address to `X-Forwarded-For`.
+    A reverse proxy appends the address to `X-Forwarded-For`. Only trusted proxies are believed.
     """
     state = request.app.state
-    forwarded = ",".join(request.headers.getall("x-forwarded-for", [])) if state.gate.secure else ""
+    forwarded = ",".join(request.headers.getall("x-forwarded-for", []))
     return str(state.proxies.client_address(request.client.host if request.client else "", forwarded))
 
 

@@ -618,6 +618,8 @@ def test_init_rejects_an_unknown_system(tmp_path: Path) -> None:
         "https://medmost .example.ru",
         "https://[medmost",
         "ftp://medmost",
+        "https://a.ru/medmost",
+        "https://a.ru/medmost/",
     ],
 )
 def test_invalid_public_url_is_rejected_at_startup(folder: Path, address: str) -> None:
@@ -627,8 +629,6 @@ def test_invalid_public_url_is_rejected_at_startup(folder: Path, address: str) -
     assert "https://name" in error.en
 
 
-@pytest.mark.parametrize(
-    "address", ["https://medmost.example.ru", "http://10.1.2.3:8800/", "https://a.ru/medmost", ""]
-)
+@pytest.mark.parametrize("address", ["https://medmost.example.ru", "http://10.1.2.3:8800/", ""])
 def test_valid_public_url_is_accepted(folder: Path, address: str) -> None:
     load_config(folder, {**ENVIRON, "MEDMOST_CONSOLE__PUBLIC_URL": address})

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from stdnum.exceptions import ValidationError
 from stdnum.ru import inn, ogrn
 
-from medmost.config.urls import is_web_url
+from medmost.config.urls import NO_PATH_MESSAGE, has_path, is_web_url
 from medmost.config.validation import is_loopback
 from medmost.domain.errors import Fatal
 from medmost.systems.signing.certificates import read_certificate
@@ -81,6 +81,13 @@ def _address(value: str) -> str:
             "вне этой машины можно только https://", "outside this machine only https:// is allowed"
         )
     return value.rstrip("/")
+
+
+def _console_address(value: str) -> str:
+    address = _address(value)
+    if has_path(address):
+        raise _invalid(*NO_PATH_MESSAGE)
+    return address
 
 
 def _uuid(value: str) -> str:
@@ -168,7 +175,7 @@ QUESTIONS: Final = (
         "console.public_url",
         "Адрес пульта, видный обеим системам",
         "Console URL that both systems can reach",
-        _address,
+        _console_address,
         optional=True,
     ),
     _question("console.port", "Порт пульта", "The console's port", _port, optional=True),

@@ -1143,32 +1143,32 @@ database:
         - Используйте для каждой среды отдельные каталог настроек и базу данных.
     MM-STATE-SERVER:
       en:
-        - The PostgreSQL server is not responding or denies access. medmost waits 30 seconds, then exits. Stored data is preserved.
+        - The PostgreSQL server is not responding or denies access. A running service waits until it is back. A command, or a service that is starting, exits.
         - Check the server, `state.url` and `state.password`.
       ru:
-        - Сервер PostgreSQL не отвечает или отказывает в доступе. medmost ждёт 30 секунд и завершается. Данные сохраняются.
+        - Сервер PostgreSQL не отвечает или отказывает в доступе. Работающий сервис ждёт его восстановления. Команда и запускающийся сервис завершаются.
         - Проверьте сервер, `state.url` и `state.password`.
     MM-STATE-CONTENDED:
       en:
-        - Other transactions have locked rows in PostgreSQL for too long.
-        - Find the open transaction in `pg_stat_activity`.
+        - Other transactions have held locks in the database for too long. A running service retries.
+        - On PostgreSQL, find the open transaction in `pg_stat_activity`. On SQLite, close the program that has the file open.
       ru:
-        - Строки в PostgreSQL слишком долго заблокированы другими транзакциями.
-        - Найдите открытую транзакцию в `pg_stat_activity`.
+        - Другие транзакции слишком долго удерживают блокировки в базе данных. Работающий сервис повторяет попытки.
+        - В PostgreSQL найдите открытую транзакцию в `pg_stat_activity`. В случае SQLite закройте программу, которая открыла файл.
     MM-STATE-COMMIT:
       en:
         - The connection was lost during a commit, and the server cannot report the result.
-        - Restart medmost. If the server was replaced by a copy, [reconcile first](postgresql.md).
+        - A running service reconnects by itself. After a command, check its result before you repeat it.
       ru:
         - Соединение прервалось при фиксации транзакции, и сервер не может сообщить её результат.
-        - Перезапустите medmost. Если сервер заменён копией, сначала [выполните сверку](postgresql.md).
+        - Работающий сервис подключится заново сам. После команды проверьте её результат, прежде чем повторять.
     MM-STATE-ROLLBACK:
       en:
         - After a reconnect, the PostgreSQL server is a different one or is missing the latest commits.
-        - Restart medmost, then follow the [database rollback procedure](recovery.md#16-the-database-went-back-in-time).
+        - A running service recovers by itself and triggers a safety stop. Follow the [database rollback procedure](recovery.md#16-the-database-went-back-in-time).
       ru:
         - После переподключения сервер PostgreSQL оказался другим или без последних транзакций.
-        - Перезапустите medmost и выполните [действия при откате базы данных](recovery.md#16-база-вернулась-в-прошлое).
+        - Работающий сервис сам выполнит восстановление и включит защитную остановку. Действуйте по [инструкции](recovery.md#16-база-вернулась-в-прошлое).
     MM-STATE-ENCODING:
       en:
         - The PostgreSQL database encoding is not UTF8.
@@ -1176,13 +1176,20 @@ database:
       ru:
         - Кодировка базы PostgreSQL отличается от UTF8.
         - 'Создайте базу заново: `createdb --encoding=UTF8 --template=template0`.'
+    MM-STATE-POOLER:
+      en:
+        - PgBouncer or another pooler runs in transaction or statement mode.
+        - Set `pool_mode = session`, or connect to PostgreSQL directly.
+      ru:
+        - PgBouncer или другой пул соединений работает в режиме transaction или statement.
+        - Задайте `pool_mode = session` или подключитесь к PostgreSQL напрямую.
     MM-STATE-NAME:
       en:
         - The connection was lost, and another process took this process's name.
-        - Restart medmost.
+        - A running service reconnects under another name. Repeat a command.
       ru:
         - Соединение с сервером прервалось, и имя этого процесса занял другой.
-        - Перезапустите medmost.
+        - Работающий сервис подключится под другим именем. Команду повторите.
     MM-STATE-DUMP:
       en:
         - medmost does not back up or restore a PostgreSQL database.
@@ -1274,6 +1281,13 @@ database:
       ru:
         - Файл ключей пациентов (`state.people`) отсутствует, повреждён или относится к другой базе.
         - '[Восстановите файл](recovery.md#9-файл-ключа-потерян-или-подменён).'
+    MM-KEY-READONLY:
+      en:
+        - An erased patient's key cannot be removed from the patient key file.
+        - Make the file and its directory writable, then restart medmost.
+      ru:
+        - Ключ пациента, чьи данные уничтожаются, нельзя удалить из файла ключей.
+        - Разрешите запись в файл и его каталог и перезапустите medmost.
     MM-STATE-ERASED:
       en:
         - The requested record belongs to a patient whose data was erased.

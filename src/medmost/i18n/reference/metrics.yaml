@@ -10,8 +10,10 @@ medmost_deliveries: Доставки по состояниям
 medmost_delivery_seconds: Время от обнаружения изменения до подтверждения записи
 medmost_freshness_seconds: Число секунд с последнего чтения обеих систем
 medmost_observations_total: Полученные записи по результатам обработки
+medmost_oldest_due_delivery_seconds: Возраст самой старой доставки, готовой к отправке
 medmost_pairs: Пары по состояниям
 medmost_poll_seconds: Длительность опроса одного типа данных
+medmost_role: 1 для каждой роли этого процесса
 medmost_state_bytes: Размер базы данных по таблицам; для SQLite — `all`
 medmost_system_reachable: 1, если на последний запрос получен ответ
 medmost_token_seconds: Число секунд до окончания срока действия токена

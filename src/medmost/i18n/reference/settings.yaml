@@ -36,8 +36,8 @@ console.port:
   en: The port of the web console and webhooks
   ru: Порт веб-консоли и вебхуков
 console.public_url:
-  en: The external URL of the console, to which the systems send webhooks
-  ru: Внешний адрес веб-консоли, на который системы отправляют вебхуки
+  en: The external URL of the console, to which the systems send webhooks. It must not contain a path
+  ru: Внешний адрес веб-консоли, на который системы отправляют вебхуки. Не может содержать путь
   default: {en: "the console's address", ru: "адрес веб-консоли"}
 console.trusted_proxies:
   en: Addresses or networks of your [reverse proxies](deployment.md#reverse-proxy-and-tls). `X-Forwarded-For` from any other peer is ignored and logged.
@@ -189,6 +189,9 @@ notices.phone:
 notices.disk_free:
   en: The free space on the database disk, in GB, below which a notification is sent
   ru: Порог свободного места на диске с базой данных, в ГБ. Ниже него отправляется уведомление
+notices.disk_paths:
+  en: Additional directories whose disks are checked for `notices.disk_free`, such as PostgreSQL's volume
+  ru: Дополнительные каталоги, на дисках которых проверяется `notices.disk_free`, например том PostgreSQL
 deliver.in_flight:
   en: The maximum number of concurrent writes per system
   ru: Максимум одновременных запросов на запись в одну систему

@@ -12,8 +12,9 @@ Three mechanisms isolate concurrent units of work:
 
 If a COMMIT gets no response, its outcome is looked up by transaction ID. It is never retried blindly.
 
-A process that reconnects to a server which has changed or lost commits stops working, because its memory no
-longer matches the database. The next process to start performs the recovery (`sync.engine.recovery`).
+After a reconnect to a server which has changed or lost commits, this object rejects all work, because the
+process's memory no longer matches the database. Opening the database again performs the recovery
+(`server.recovering`, `sync.engine.recovery`).
 """
 
 from __future__ import annotations
@@ -101,6 +102,8 @@ class PostgresqlDatabase(Database):
         self._reader_thread = ThreadPoolExecutor(1, thread_name_prefix="state-reader")
         self._patience = patience
         self._closing = threading.Event()
+        self._impatient = False
+        self._name_lost = False
         self._clock = ServerClock()
         self._position: rollback.Position | None = None  # of this process's last commit
         self._rolled_back = False
@@ -108,6 +111,24 @@ class PostgresqlDatabase(Database):
     def use_password(self, password: str | None) -> None:
         """Use `password` for new connections. Open connections are not affected."""
         self._writing.password = self._reading.password = password
+
+    def stop_waiting(self) -> None:
+        self._impatient = True
+
+    def _waits_until(self, deadline: float) -> bool:
+        return time.monotonic() < deadline and not (self._impatient or self._closing.is_set())
+
+    def _await_reconnect(self, server: Server, error: psycopg.Error) -> None:
+        """Pause before the next attempt, or raise if `error` is not a disconnect that is worth waiting for.
+
+        The timeout counts from the start of the outage, so that queued units of work do not each wait for it.
+        """
+        if not server.lost():
+            raise server_trouble(error) from error
+        server.down_since = server.down_since or time.monotonic()
+        if not self._waits_until(server.down_since + self._patience):
+            raise server_trouble(error, disconnected=True) from error
+        self._pause(0.5)
 
     async def open(self) -> PostgresqlDatabase:
         """Migrate the database and reserve a unique process name.
@@ -172,7 +193,8 @@ class PostgresqlDatabase(Database):
                 self._number, self.writer = number, "main" if number == 1 else f"main-{number}"
                 return
             if self._number is not None:
-                if time.monotonic() > deadline or self._closing.is_set():
+                if self._name_lost or not self._waits_until(deadline):
+                    self._name_lost = True
                     raise name_lost(self.writer)
                 self._pause(0.2)  # the server has not yet detected that the old connection is closed
 
@@ -190,28 +212,30 @@ class PostgresqlDatabase(Database):
 
     # ---------------------------------------------------------------- writing
     def _transaction(self, work: Work[T]) -> T:
-        conflicts, alone = 0, False
-        deadline = time.monotonic() + self._patience
+        conflicts, alone, stale_keys = 0, False, False
         while True:
             try:
+                if stale_keys:
+                    self._once(self._follow_keys, alone=False, keys=None)
+                    stale_keys = False
                 return self._once(work, alone, self.keys)
             except _RetryExclusive:
                 alone = True
             except _KeysExchanged:
-                self._once(self._follow_keys, alone=False, keys=None)
+                stale_keys = True
             except _MET as error:
                 conflicts += 1
                 if isinstance(error, errors.UniqueViolation) and conflicts == SAME_KEY_TRIES:
                     raise
-                if conflicts == TRIES:
+                if conflicts == TRIES or (self._impatient and isinstance(error, errors.LockNotAvailable)):
                     raise contended(error) from error
                 if isinstance(error, errors.LockNotAvailable):
                     self._free_the_way()
                 self._pause(0.005 * 2 ** min(conflicts, 7))
             except psycopg.Error as error:
-                if not self._writing.lost() or time.monotonic() > deadline or self._closing.is_set():
-                    raise server_trouble(error) from error
-                self._pause(0.5)
+                self._await_reconnect(self._writing, error)
+            finally:
+                self._writing.end_outage_if_connected()
 
     def _free_the_way(self) -> None:
         """Terminate stalled transactions after a lock timeout, because the lock holder may be suspended.
@@ -266,7 +290,7 @@ class PostgresqlDatabase(Database):
     def _looked_up(self, mark: str, lost: psycopg.Error) -> bool:
         """Return whether a transaction was committed after its COMMIT got no response."""
         deadline = time.monotonic() + self._patience
-        while time.monotonic() < deadline and not self._closing.is_set():
+        while self._waits_until(deadline):
             try:
                 state = _value(self._writing.connection(), "SELECT pg_xact_status(%s::xid8)", mark)
             except psycopg.OperationalError:
@@ -308,7 +332,6 @@ class PostgresqlDatabase(Database):
 
     # ---------------------------------------------------------------- reading
     def _look(self, work: Work[T], keys: Keys | None) -> T:
-        deadline = time.monotonic() + self._patience
         while True:
             try:
                 connection = self._reading.connection()
@@ -324,9 +347,9 @@ class PostgresqlDatabase(Database):
             except _KeysExchanged:
                 self._look(self._follow_keys, keys=None)
             except psycopg.Error as error:
-                if not self._reading.lost() or time.monotonic() > deadline or self._closing.is_set():
-                    raise server_trouble(error) from error
-                self._pause(0.5)
+                self._await_reconnect(self._reading, error)
+            finally:
+                self._reading.end_outage_if_connected()
 
     def _follow_keys(self, tx: Transaction) -> None:
         if self.keys is not None:

@@ -34,6 +34,7 @@ _END_SILENT = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
 WHERE datname = current_database() AND usename = current_user AND application_name ~ '^medmost [0-9]+$'
 AND xact_start IS NOT NULL AND wait_event = 'ClientRead'
 AND state_change < clock_timestamp() - %s * interval '1s'"""
+POOLING_PROBES = 5
 _FULL = (errors.DiskFull, errors.OutOfMemory)
 
 
@@ -62,6 +63,9 @@ class Server:
             waits = {"lock_timeout": silence / 2, "idle_in_transaction_session_timeout": silence}
             self._settings |= {name: f"{round(seconds * 1000)}ms" for name, seconds in waits.items()}
         self._connection: psycopg.Connection | None = None
+        self._pooling_checked = silence is None  # the writer connects first, so its check covers the reader
+        self.down_since: float | None = None
+        """The monotonic time at which the current outage was first noticed."""
 
     def connection(self) -> psycopg.Connection:
         """Return the open connection, connecting first if necessary.
@@ -79,25 +83,49 @@ class Server:
                 raise
         return self._connection
 
-    def _connect(self) -> psycopg.Connection:
+    def _dial(self) -> psycopg.Connection:
         given = {} if self.password is None else {"password": self.password}
         if "target_session_attrs" not in conninfo_to_dict(self._url):
             given["target_session_attrs"] = "read-write"  # after a failover, any listed host can be a standby
-        connection = psycopg.connect(
+        return psycopg.connect(
             self._url, autocommit=True, connect_timeout=5, keepalives_idle=20, keepalives_interval=5,
             keepalives_count=3, tcp_user_timeout=20000, client_encoding="UTF8",
             **given,  # type: ignore[arg-type]  # libpq connection parameters
         )  # fmt: skip
+
+    def _connect(self) -> psycopg.Connection:
+        connection = self._dial()
         postgresql_arrays.register_dumpers(connection)
         try:
             if (encoding := connection.info.parameter_status("server_encoding")) != "UTF8":
                 raise wrong_encoding(encoding)
+            if not self._pooling_checked:
+                self._reject_shared_sessions(connection)
+                self._pooling_checked = True
             for name, value in self._settings.items():
                 _set(connection, name, value)
         except BaseException:
             connection.close()
             raise
         return connection
+
+    def _reject_shared_sessions(self, connection: psycopg.Connection) -> None:
+        """Raise Unusable if a pooler shares server sessions, as PgBouncer does in transaction mode.
+
+        This must run before anything is set or locked in the session. An idle pooler reuses one session, so
+        a second client is needed: it either gets the same session or displaces the first client from it.
+        """
+        first = _session_pid(connection)
+        if first == connection.info.backend_pid:
+            return  # a direct connection: a pooler reports a process ID of its own
+        with self._dial() as other:
+            for _ in range(POOLING_PROBES):
+                if _session_pid(connection) != first or _session_pid(other) == first:
+                    raise shared_sessions()
+
+    def end_outage_if_connected(self) -> None:
+        if not self.lost():
+            self.down_since = None
 
     def lost(self) -> bool:
         """Return whether the connection is closed, to distinguish a disconnect from a rejected statement."""
@@ -176,7 +204,13 @@ def _set(connection: psycopg.Connection, name: str, value: str) -> None:
     connection.execute("SELECT set_config(%s, %s, false)", (name, value))
 
 
-def server_trouble(error: psycopg.Error) -> BaseException:
+def _session_pid(connection: psycopg.Connection) -> int:
+    row = connection.execute("SELECT pg_backend_pid()", prepare=False).fetchone()
+    assert row is not None
+    return int(row[0])
+
+
+def server_trouble(error: psycopg.Error, *, disconnected: bool = False) -> BaseException:
     """Translate an operational error to Unusable. Return other errors, such as invalid SQL, unchanged."""
     if isinstance(error, _FULL):
         return Unusable(
@@ -185,7 +219,7 @@ def server_trouble(error: psycopg.Error) -> BaseException:
             f"the PostgreSQL server cannot write the state ({_words(error)}): "
             "check the free space on its disk",
         )
-    if isinstance(
+    if disconnected or isinstance(
         error, (psycopg.OperationalError, errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction)
     ):
         return Unusable(
@@ -210,8 +244,8 @@ def contended(error: psycopg.Error) -> Unusable:
 def name_lost(name: str) -> Unusable:
     return Unusable(
         "MM-STATE-NAME",
-        f"Связь с PostgreSQL прервалась, и имя «{name}» занял другой процесс: запустите medmost снова",
-        f"the connection to PostgreSQL was lost and another process is {name} by now: start medmost again",
+        f"Связь с PostgreSQL прервалась, и имя «{name}» занял другой процесс: повторите команду",
+        f"the connection to PostgreSQL was lost and another process is {name} by now: retry the command",
     )
 
 
@@ -225,13 +259,23 @@ def wrong_encoding(encoding: str | None) -> Unusable:
     )
 
 
+def shared_sessions() -> Unusable:
+    return Unusable(
+        "MM-STATE-POOLER",
+        "Пул соединений (например, PgBouncer) работает в режиме transaction или statement, а medmost нужны "
+        "блокировки уровня сеанса: задайте pool_mode = session или укажите в state.url сам сервер",
+        "the connection pooler (such as PgBouncer) runs in transaction or statement mode, but medmost needs "
+        "session-level locks: set pool_mode = session, or point state.url at the server itself",
+    )
+
+
 def rolled_back() -> Unusable:
     return Unusable(
         "MM-STATE-ROLLBACK",
-        "Сервер PostgreSQL сменился или потерял последние транзакции: запустите medmost снова, "
-        "он выполнит восстановление и приостановит отправку",
-        "the PostgreSQL server has changed or lost its latest transactions: start medmost again, "
-        "and it will recover and pause sending",
+        "Сервер PostgreSQL сменился или потерял последние транзакции: при следующем подключении "
+        "medmost выполнит восстановление и приостановит отправку",
+        "the PostgreSQL server has changed or lost its latest transactions: when medmost connects again, "
+        "it will recover and pause sending",
     )
 
 
@@ -239,9 +283,9 @@ def unknown_commit(error: psycopg.Error) -> Unusable:
     return Unusable(
         "MM-STATE-COMMIT",
         f"Неизвестно, принял ли сервер PostgreSQL последнюю запись ({_words(error)}): "
-        "запустите medmost снова",
+        "проверьте результат, прежде чем повторять действие",
         f"it is unknown whether the PostgreSQL server applied the last commit ({_words(error)}): "
-        "start medmost again",
+        "check the result before you repeat the action",
     )
 
 

@@ -1,0 +1,150 @@
+"""Keep a server process alive through failures of its database.
+
+The backend retries a lock timeout or a short outage by itself. After a longer outage or a failover, the
+process's memory may no longer match the database. The application is then closed and opened again, which runs
+the same checks and recovery as a new process would.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any, Final
+
+import structlog
+
+from medmost.app import App
+from medmost.config import Config, load_config
+from medmost.domain.errors import Fatal, MedmostError, Unusable
+from medmost.server.http import serve
+from medmost.server.jobs import paused
+
+log = structlog.get_logger()
+RETRY_SECONDS: Final = 2.0
+_ALWAYS_RETRIED: Final = ("MM-STATE-CONTENDED", "MM-STATE-NAME", "MM-STATE-COMMIT", "MM-STATE-ROLLBACK")
+_RETRIED_ONCE_STARTED: Final = ("MM-STATE-SERVER", "MM-STATE-WRITE")
+"""At the first start, these usually mean a wrong address, password or privilege, so the process exits."""
+Open = Callable[[Config], contextlib.AbstractAsyncContextManager[App]]
+Serve = Callable[[App, asyncio.Event], Awaitable[None]]
+
+
+async def serve_through_outages(
+    config: Config,
+    open_app: Open,
+    serve_app: Serve,
+    on_signals: Callable[[], asyncio.Event],
+    *,
+    has_console: bool,
+) -> None:
+    """Open and serve the application until a signal arrives, and reopen it after a database outage.
+
+    Args:
+        on_signals: Installs the signal handlers and returns the event that they set. It is called after the
+            first start, so that a signal can still interrupt a long migration.
+        has_console: Whether this process owns the console's port, and must respond on it during an outage.
+
+    Raises:
+        Fatal: The first start failed, or the failure is not one that waiting can fix.
+    """
+    terminated, started, incident = asyncio.Event(), False, ""
+    async with contextlib.AsyncExitStack() as outage:
+        while not terminated.is_set():
+            try:
+                async with contextlib.AsyncExitStack() as opened:
+                    app = await _unless(terminated, opened.enter_async_context(open_app(config)))
+                    if app is None:
+                        return
+                    if not started:
+                        terminated, started = on_signals(), True
+                    await outage.aclose()
+                    if incident:
+                        log.info("the state database is available again, work resumed", after=incident)
+                        incident = ""
+                    try:
+                        await _serve_until(terminated, app, serve_app)
+                    finally:
+                        config = app.config
+                return
+            except Unusable as error:
+                if not _is_retried(error, on_server=config.state.on_server, started=started):
+                    raise
+                if not incident and has_console:
+                    await outage.enter_async_context(_unavailable_console(config))
+                if error.code != incident:
+                    log.error("the state database is unavailable, waiting", code=error.code, reason=error.en)
+                incident = error.code
+            await paused(terminated, RETRY_SECONDS)
+            with contextlib.suppress(MedmostError):  # the password or the key may have been rotated
+                config = load_config(config.folder, os.environ)
+
+
+async def _unless(terminated: asyncio.Event, opening: Awaitable[App]) -> App | None:
+    """Return the opened application, or cancel opening it and return None if a signal arrives first."""
+    deadline = asyncio.timeout(None)
+
+    async def expire_on_signal() -> None:
+        await terminated.wait()
+        deadline.reschedule(0)
+
+    watching = asyncio.create_task(expire_on_signal())
+    try:
+        async with deadline:
+            return await opening
+    except TimeoutError:
+        if not deadline.expired():
+            raise
+        return None
+    finally:
+        watching.cancel()
+
+
+def _is_retried(error: Unusable, *, on_server: bool, started: bool) -> bool:
+    return error.code in _ALWAYS_RETRIED or (on_server and started and error.code in _RETRIED_ONCE_STARTED)
+
+
+async def _serve_until(terminated: asyncio.Event, app: App, serve_app: Serve) -> None:
+    """Serve `app` with its own stop event, because a failed job sets that event too."""
+    stop = asyncio.Event()
+
+    async def forward_signal() -> None:
+        await terminated.wait()
+        app.database.stop_waiting()
+        stop.set()
+
+    forwarding = asyncio.create_task(forward_signal())
+    try:
+        await serve_app(app, stop)
+    finally:
+        forwarding.cancel()
+
+
+@contextlib.asynccontextmanager
+async def _unavailable_console(config: Config) -> AsyncIterator[None]:
+    """Serve the console's port without a database, so that a liveness probe does not restart the process."""
+    stop = asyncio.Event()
+    serving = asyncio.create_task(serve(_unavailable, config.console.host, config.console.port, stop))
+    try:
+        yield
+    finally:
+        stop.set()
+        with contextlib.suppress(Fatal):  # the console itself reports a port that is in use
+            await serving
+
+
+_LIVE: Final = (200, b"application/json", b'{"live":true}')
+_NOT_READY: Final = (
+    503,
+    b"application/problem+json",
+    '{"title":"База данных недоступна, повторите позже. The database is unavailable, try again later.",'
+    '"status":503,"code":"MM-STATE-SERVER","reasons":["MM-STATE-SERVER"]}'.encode(),
+)
+
+
+async def _unavailable(scope: Any, _receive: Any, send: Any) -> None:
+    if scope["type"] == "http":
+        status, media_type, body = _LIVE if scope["path"] == "/health/live" else _NOT_READY
+        headers = [(b"content-type", media_type), (b"cache-control", b"no-store"), (b"retry-after", b"5")]
+        await send({"type": "http.response.start", "status": status, "headers": headers})
+        await send({"type": "http.response.body", "body": body})

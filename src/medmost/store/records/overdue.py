@@ -1,0 +1,50 @@
+"""The age of the oldest delivery that should have been sent already."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import Final
+
+from medmost.domain.record import BOTH
+from medmost.store import settings
+from medmost.store.controls import stages
+from medmost.store.transaction import Transaction
+
+SHORT_QUEUE: Final = 1000
+"""A queue up to this length is read in full. A longer one is searched in the order of `first_at`."""
+_DUE = "state = 'due' AND side = ? AND kind = ?"
+_SHORT = f"SELECT COUNT(*), MIN(first_at) FROM (SELECT first_at FROM delivery WHERE {_DUE} LIMIT ?) AS head"  # noqa: S608  # interpolates only constants
+# The concatenation prevents the use of the claim index, which would require sorting the whole queue.
+_LONG = (
+    "SELECT first_at FROM delivery WHERE state || ' ' || side || ' ' || kind = ? ORDER BY first_at LIMIT 1"
+)
+_EXPIRED = (
+    "SELECT side, kind, MIN(lease_until) FROM delivery WHERE state = 'in_flight' AND lease_until <= ? "
+    "GROUP BY side, kind UNION ALL SELECT side, kind, MIN(not_before) FROM delivery "
+    "WHERE state IN ('waiting', 'awaiting_answer') AND not_before <= ? AND not_before > 0 GROUP BY side, kind"
+)
+"""Only a delivery worker marks an expired wait or lease as due, so these rows remain if there is none."""
+
+
+def oldest_due_seconds(
+    tx: Transaction, kinds: Iterable[str], now: float, in_maintenance: Collection[str] = ()
+) -> dict[str, float]:
+    """Return the age of each system's oldest due delivery, or 0 if it has none.
+
+    Deliveries that a stage, a pause, a safety stop or a maintenance window holds back are not counted.
+    """
+    open_kinds = stages.stages(tx).open_kinds(kinds)
+    held = {*settings.paused_systems(tx), *in_maintenance}
+    queues = [(side.value, kind) for side in BOTH if side.value not in held for kind in open_kinds]
+    since = dict.fromkeys((side.value for side in BOTH), now)
+    heads = [tx.execute(_SHORT, (side, kind, SHORT_QUEUE)) for side, kind in queues]
+    for (side, kind), head in zip(queues, heads, strict=True):
+        count, first_at = head.fetchone()
+        if count == SHORT_QUEUE:
+            (first_at,) = tx.execute(_LONG, (f"due {side} {kind}",)).fetchone()
+        if count:
+            since[side] = min(since[side], first_at)
+    for side, kind, expired_at in tx.execute(_EXPIRED, (now, now)):
+        if (side, kind) in queues:
+            since[side] = min(since[side], expired_at)
+    return {side: now - at for side, at in since.items()}

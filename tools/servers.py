@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import certificates
+import deployed
 import fhir_servers
 import vault_server
 from launching import (
@@ -233,6 +234,7 @@ API_VERSIONS_REQUEST = struct.pack(">ihhih", 10, 18, 0, 7, -1)
 """A Kafka ApiVersions request: version 0, correlation ID 7, no client ID."""
 HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
     "vault": vault_server.answers,
+    **deployed.HEALTH_CHECKS,
     **dict.fromkeys(fhir_servers.STARTS, fhir_servers.answers),
     "postgresql": _postgresql_is_ready,
     "rabbitmq": lambda entry: (first_answer(entry["port"], b"AMQP\x00\x00\x09\x01") or b"")[:1] == b"\x01",
@@ -246,6 +248,7 @@ STARTS: Mapping[str, Callable[[Path, Entry], None]] = {
     "kafka": _start_kafka,
     "vault": vault_server.start_vault,
     **fhir_servers.STARTS,
+    **deployed.STARTS,
 }
 
 
@@ -256,7 +259,9 @@ def restart(name: str, folder: Path, entry: Entry) -> None:
     for process in (server, *children(server)):
         end(process, signal.SIGKILL)
     # PostgreSQL mistakes a killed server that has not been reaped yet for a running one.
-    (Path(entry["home"]) / "data" / "postmaster.pid").unlink(missing_ok=True)
+    home = Path(entry["home"])
+    for lock in (home / "data" / "postmaster.pid", *home.glob(".s.PGSQL.*.lock")):
+        lock.unlink(missing_ok=True)
     options = dict(entry["again"])
     serve(entry, options.pop("command"), Path(options.pop("log")), **options)
     wait(name, folder, entry, HEALTH_CHECKS[name], fhir_servers.START_SECONDS.get(name, START_SECONDS))

@@ -3,6 +3,7 @@
     services.py start [postgresql] [rabbitmq] [kafka]    start these (default: all three); idempotent
     services.py start hapi medplum                       start FHIR R4 servers (never by default)
     services.py start vault                              start a key service (never by default)
+    services.py start nginx compose_postgresql pgbouncer start servers configured from deploy/
     services.py build                                    fetch and build hapi, medplum and vault
     services.py env                                      print MEDMOST_POSTGRESQL_URL and the other URLs
     services.py restart NAME…                            kill and restart with the same data

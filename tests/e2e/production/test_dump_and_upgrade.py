@@ -1,0 +1,114 @@
+"""The documented procedures for restoring a PostgreSQL dump and for upgrading workers."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import subprocess
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from medmost.store.schema.upgrade import server_revision
+from support.databases import FreshDatabase
+from support.e2e.processes import SYSTEMS, command, stand
+from support.e2e.production import (
+    CONSOLE_ROLES,
+    DELIVERY_ROLES,
+    TIMEOUT_SECONDS,
+    Load,
+    link_and_migrate,
+    own_server,
+    running,
+    start_worker,
+    worker,
+)
+from support.paths import ROOT
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+RELEASE_0_2_0 = "41c63307"
+
+
+async def run(*arguments: str | Path) -> None:
+    await asyncio.to_thread(subprocess.run, arguments, check=True)
+
+
+async def test_dump_restores_into_an_empty_installation(
+    tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, fresh_postgresql: FreshDatabase
+) -> None:
+    backup = tmp_path_factory.mktemp("backup")
+    async with stand(tmp_path, people=10, seed=44) as systems:
+        url = systems.environ["MEDMOST_STATE__URL"] = fresh_postgresql()
+        assert (await command(systems, "key", "people")).code == 0
+        load = Load(systems, await link_and_migrate(systems))
+        async with load.applied(), running(worker(systems, "lost", CONSOLE_ROLES)):
+            await load.is_delivered()
+            await run("pg_dump", "--format=custom", f"--file={backup}/medmost.dump", url)
+            shutil.copytree(systems.folder, backup / "config", ignore=shutil.ignore_patterns("*.sock"))
+            await load.is_delivered()  # the dump does not know that these changes were sent
+
+        shutil.rmtree(systems.folder)
+        shutil.copytree(backup / "config", systems.folder)
+        with own_server("compose_postgresql", tmp_path_factory.mktemp("server")) as server:
+            systems.environ["MEDMOST_STATE__URL"] = server["url"]
+            options = ("--no-owner", "--single-transaction", f"--dbname={server['url']}")
+            await run("pg_restore", *options, backup / "medmost.dump")
+            for words in (("state", "restored"), ("sync",), ("audit",), ("journal", "verify")):
+                result = await command(systems, *words, within=TIMEOUT_SECONDS)
+                assert result.code == 0, f"{words}: {result}"
+            await load.verify()
+            written = [await systems.last_effect(system) for system in SYSTEMS]
+            assert (await command(systems, "sync", within=TIMEOUT_SECONDS)).code == 0
+            assert [await systems.last_effect(system) for system in SYSTEMS] == written
+
+
+@pytest.fixture
+def released_source(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return the source of release 0.2.0, which runs with the current dependencies."""
+    folder = tmp_path_factory.mktemp("released")
+    archive = subprocess.run(
+        ["git", "-C", ROOT, "archive", RELEASE_0_2_0, "src"], capture_output=True, check=False
+    )
+    if archive.returncode:
+        pytest.skip("this copy of the repository has no history")
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    return folder / "src"
+
+
+async def test_two_workers_are_upgraded_one_at_a_time(
+    tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, released_source: Path
+) -> None:
+    old = {"PYTHONPATH": str(released_source), "PYTHONDONTWRITEBYTECODE": ""}
+    with own_server("compose_postgresql", tmp_path_factory.mktemp("server")) as server:
+        async with stand(tmp_path, people=10, seed=45) as systems:
+            systems.environ["MEDMOST_STATE__URL"] = server["url"]
+            roles = (DELIVERY_ROLES, CONSOLE_ROLES)
+            olds = [worker(systems, f"old-{n}", role, alone=True, **old) for n, role in enumerate(roles)]
+            news = [worker(systems, f"new-{n}", role) for n, role in enumerate(roles)]
+            async with running(*olds):
+                # The old console worker executes these commands, so the schema stays that of 0.2.0.
+                load = Load(systems, await link_and_migrate(systems))
+                assert revision(server["url"]) == "0034"
+                try:
+                    async with load.applied():
+                        await load.is_delivered()
+                        for previous, upgraded in zip(olds, news, strict=True):
+                            assert previous.running, previous.tail()
+                            assert await previous.stop() == 0, previous.tail()
+                            await start_worker(upgraded)
+                            await load.is_delivered()
+                    await load.verify()
+                    assert revision(server["url"]) > "0034"
+                    for words in (("audit",), ("journal", "verify")):
+                        result = await command(systems, *words, within=TIMEOUT_SECONDS)
+                        assert result.code == 0, f"{words}: {result}"
+                finally:
+                    await asyncio.gather(*(process.stop() for process in news if process.running))
+            assert [process.code for process in news] == [0, 0]
+            assert not any("Traceback" in process.log.read_text() for process in (*olds, *news))
+
+
+def revision(url: str) -> str | None:
+    with psycopg.connect(url) as connection:
+        return server_revision(connection)

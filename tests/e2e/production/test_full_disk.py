@@ -1,0 +1,86 @@
+"""An SQLite database on its own small file system, which fills up.
+
+`tests/disk` injects the same fault at every write.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from support.e2e.processes import Process, answers, command, stand, until
+from support.e2e.production import FAST, TIMEOUT_SECONDS, Load, link_and_migrate
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+
+@pytest.fixture
+def volume(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, int]]:
+    """Mount a file system in a private namespace. Yield its path and the ID of the process that holds it."""
+    path = tmp_path_factory.mktemp("volume")
+    script = 'mount -t tmpfs -o size=64m volume "$0" && echo mounted && read -r _'
+    holder = ["unshare", "--mount", "sh", "-c", script, str(path)]
+    with subprocess.Popen(holder, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdout is not None
+        if not process.stdout.readline():
+            pytest.skip("creating a mount namespace requires CAP_SYS_ADMIN")
+        yield path, process.pid
+
+
+class InNamespace(Process):
+    holder = 0
+
+    async def start(self, **environ: str) -> None:
+        program = ("nsenter", "--mount", f"--target={self.holder}", sys.executable, "-m", *self._arguments)
+        with self.log.open("ab") as log:
+            self._process = await asyncio.create_subprocess_exec(
+                *program, env=self._environ | environ, stdout=log, stderr=log
+            )
+
+
+def fill(path: Path) -> None:
+    with path.open("ab", buffering=0) as file, suppress(OSError):
+        while True:
+            file.write(bytes(1 << 20))
+
+
+async def test_full_disk_is_reported_and_loses_nothing(tmp_path: Path, volume: tuple[Path, int]) -> None:
+    path, holder = volume
+    filler = Path(f"/proc/{holder}/root{path}/filler")
+    async with stand(tmp_path, people=10, seed=46) as systems:
+        systems.environ |= {"MEDMOST_STATE__URL": f"sqlite:///{path}/state.db", "MEDMOST_NOTICES__QUIET": "1"}
+        environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ, **FAST}
+        service = InNamespace("medmost", ["medmost.cli.main", "run"], tmp_path / "medmost.log", environ)
+        service.holder = holder
+
+        async def warned() -> bool:
+            return "MM-NTF-DISK" in service.log.read_text()
+
+        async def exited() -> bool:
+            return not service.running
+
+        try:
+            await service.start()
+            await answers(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)
+            await until(warned, "the warning about the database's volume", TIMEOUT_SECONDS)
+            load = Load(systems, await link_and_migrate(systems))
+            async with load.applied():
+                await load.is_delivered()
+                fill(filler)
+                await until(exited, "the service to stop", TIMEOUT_SECONDS)
+                assert (service.code, "MM-STATE-WRITE" in service.tail(10)) == (1, True), service.tail()
+            filler.unlink()
+            await service.start()
+            await load.verify()
+            await answers(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)
+            assert (await command(systems, "journal", "verify")).code == 0
+        finally:
+            if service.running:
+                await service.stop()

@@ -1,0 +1,74 @@
+"""medmost works through PgBouncer in session mode, and refuses to start in the other modes."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+
+from medmost.domain.errors import Unusable
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from support.e2e.processes import command, stand
+from support.e2e.production import (
+    CONSOLE_ROLES,
+    DELIVERY_ROLES,
+    Load,
+    link_and_migrate,
+    own_server,
+    running,
+    worker,
+)
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+
+@pytest.fixture(scope="module")
+def pgbouncer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Any]]:
+    with own_server("pgbouncer", tmp_path_factory.mktemp("pgbouncer")) as entry:
+        yield entry
+
+
+def pool(pgbouncer: dict[str, Any], name: str) -> str:
+    return f"{pgbouncer['url'].rpartition('/')[0]}/{name}"
+
+
+@pytest.mark.parametrize("round_robin", [0, 1])
+@pytest.mark.parametrize("mode", ["transaction", "statement"])
+async def test_shared_sessions_are_rejected(pgbouncer: dict[str, Any], mode: str, round_robin: int) -> None:
+    setting = f"SET server_round_robin = {round_robin}"
+    subprocess.run(["psql", pool(pgbouncer, "pgbouncer"), "-Xqc", setting], check=True)
+    url = pool(pgbouncer, mode)
+    if mode == "transaction":  # make the pool hold two idle sessions
+        with psycopg.connect(url) as first, psycopg.connect(url) as second:
+            first.execute("SELECT 1")
+            second.execute("SELECT 1")
+    with pytest.raises(Unusable, match=r"MM-STATE-POOLER.*pool_mode = session"):
+        await PostgresqlDatabase(url).open()
+    with psycopg.connect(pgbouncer["direct"]) as direct:
+        assert direct.execute("SELECT 1 FROM pg_locks WHERE locktype = 'advisory'").fetchall() == []
+
+
+async def test_two_workers_synchronize_in_session_mode(tmp_path: Path, pgbouncer: dict[str, Any]) -> None:
+    async with stand(tmp_path, people=10, seed=43) as systems:
+        rejected = await command(systems, "run", MEDMOST_STATE__URL=pool(pgbouncer, "transaction"))
+        assert (rejected.code, "MM-STATE-POOLER" in rejected.err) == (2, True), str(rejected)
+
+        systems.environ["MEDMOST_STATE__URL"] = pool(pgbouncer, "session")
+        load = Load(systems, await link_and_migrate(systems))
+        async with running(worker(systems, "one", CONSOLE_ROLES), worker(systems, "two", DELIVERY_ROLES)):
+            async with load.applied():
+                await load.is_delivered()
+            await load.verify()
+
+
+def test_compose_role_is_not_a_superuser(pgbouncer: dict[str, Any]) -> None:
+    """The server behind PgBouncer was initialized with `deploy/postgresql/init.sql`."""
+    with psycopg.connect(pgbouncer["direct"]) as connection:
+        query = "SELECT rolsuper, rolcreaterole, rolcreatedb FROM pg_roles WHERE rolname = current_user"
+        assert connection.execute(query).fetchone() == (False, False, False)
+    with pytest.raises(psycopg.OperationalError, match="password authentication failed"):
+        psycopg.connect(pgbouncer["direct"], user="postgres")

@@ -1,0 +1,71 @@
+"""Checks of the files in `deploy/`. `tests/e2e/production` runs nginx and PostgreSQL with them."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+
+from medmost.metrics import Metrics
+from support.e2e.production import missing
+from support.paths import ROOT
+
+DEPLOY = ROOT / "deploy"
+SERVICES = yaml.safe_load((DEPLOY / "compose.yaml").read_text(encoding="utf-8"))["services"]
+UNITS = sorted((DEPLOY / "systemd").iterdir())
+
+
+def run(*command: str | Path) -> None:
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+def test_alert_rules_pass_their_tests() -> None:
+    if shutil.which("promtool") is None:
+        missing("promtool is not installed: run `make system`")
+    run("promtool", "check", "config", DEPLOY / "prometheus/prometheus.yml")
+    run("promtool", "test", "rules", DEPLOY / "prometheus/alerts_test.yml")
+
+
+def test_every_rule_is_tested_and_uses_existing_metrics() -> None:
+    rules = yaml.safe_load((DEPLOY / "prometheus/alerts.yml").read_text(encoding="utf-8"))["groups"][0][
+        "rules"
+    ]
+    tested = (DEPLOY / "prometheus/alerts_test.yml").read_text(encoding="utf-8")
+    exported = {family.name for family in Metrics(()).registry.collect()}
+    for rule in rules:
+        assert f'alertname="{rule["alert"]}"' in tested
+        assert set(re.findall(r"medmost_\w+", rule["expr"])) <= exported
+
+
+def test_prometheus_sends_alerts_to_the_compose_alertmanager() -> None:
+    config = yaml.safe_load((DEPLOY / "prometheus/prometheus.yml").read_text(encoding="utf-8"))
+    (target,) = config["alerting"]["alertmanagers"][0]["static_configs"][0]["targets"]
+    assert SERVICES[target.partition(":")[0]]["profiles"] == SERVICES["prometheus"]["profiles"]
+
+
+@pytest.mark.parametrize(
+    ("service", "variable"),
+    [("rabbitmq", "RABBITMQ_DEFAULT_PASS"), ("grafana", "GF_SECURITY_ADMIN_PASSWORD")],
+)
+def test_container_rejects_an_empty_password(service: str, variable: str) -> None:
+    assert variable in SERVICES[service]["environment"]
+    guard = SERVICES[service]["entrypoint"][-1].replace("$$", "$").partition("; exec")[0]
+    for password, accepted in (("", False), ("a $ecret", True)):
+        result = subprocess.run(
+            ["sh", "-c", guard], env={variable: password}, capture_output=True, check=False
+        )
+        assert (result.returncode == 0) == accepted
+
+
+@pytest.mark.parametrize("unit", UNITS, ids=lambda path: path.name)
+def test_unit_is_hardened(unit: Path) -> None:
+    lines = unit.read_text(encoding="utf-8").splitlines()
+    assert {"RestartPreventExitStatus=2", "ReadWritePaths=-/mnt/audit"} <= set(lines)
+    if shutil.which("systemd-analyze") is None:
+        pytest.skip("systemd is not installed")
+    run("systemd-analyze", "security", "--offline=true", "--threshold=20", unit)

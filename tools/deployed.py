@@ -1,0 +1,129 @@
+"""Test servers that are configured from the files in `deploy/`: nginx, PostgreSQL and PgBouncer."""
+
+from __future__ import annotations
+
+import secrets
+import subprocess
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+import certificates
+from launching import (
+    ROOT,
+    Entry,
+    Trouble,
+    execute,
+    first_answer,
+    free_port,
+    make_home,
+    program_path,
+    serve,
+    unprivileged,
+    wait,
+)
+
+DEPLOY = ROOT / "deploy"
+STAFF_ADDRESS = "127.0.0.3"
+"""The only client address that the test nginx treats as internal."""
+POOLS = {
+    "session": "pool_mode=session",
+    "transaction": "pool_mode=transaction",
+    "statement": "pool_mode=statement",
+}
+"""The database names that PgBouncer offers. All of them lead to the same database."""
+
+
+def _postgresql_program(name: str) -> str:
+    return program_path(name, "PostgreSQL", "/usr/lib/postgresql/*/bin")
+
+
+def _start_nginx(folder: Path, entry: Entry) -> None:
+    """Start nginx with the shipped configuration, in front of a free port that is recorded as `upstream`."""
+    nginx = program_path("nginx", "nginx", "/usr/sbin")
+    run_as = unprivileged()
+    home = make_home("nginx", run_as)
+    port, upstream = free_port(), free_port()
+    entry |= {"home": str(home), "port": port, "url": f"https://127.0.0.1:{port}", "upstream": upstream}
+    tls_files = certificates.make(home, run_as.get("user"))
+    entry |= {"ca": str(tls_files["ca"]), "staff": STAFF_ADDRESS}
+    site = (DEPLOY / "nginx" / "medmost.conf").read_text()
+    for shipped, local in {
+        "listen 443": f"listen 127.0.0.1:{port}",
+        "127.0.0.1:8800": f"127.0.0.1:{upstream}",
+        "/etc/ssl/medmost/fullchain.pem": str(tls_files["certificate"]),
+        "/etc/ssl/medmost/key.pem": str(tls_files["key"]),
+        "/var/log/nginx": str(home),
+        "10.0.0.0/8": STAFF_ADDRESS,
+    }.items():
+        if shipped not in site:
+            raise Trouble(f"deploy/nginx/medmost.conf no longer contains {shipped!r}")
+        site = site.replace(shipped, local)
+    kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+    temporary = "".join(f"{kind}_temp_path {home}/{kind};\n" for kind in kinds)
+    config = home / "nginx.conf"
+    config.write_text(f"daemon off;\npid {home}/pid;\nevents {{}}\nhttp {{\n{temporary}{site}}}\n")
+    serve(entry, [nginx, "-e", "stderr", "-c", str(config)], folder / "nginx.log", cwd=str(home), **run_as)
+    wait("nginx", folder, entry, HEALTH_CHECKS["nginx"])
+
+
+def _start_compose_postgresql(folder: Path, entry: Entry) -> None:
+    """Initialize PostgreSQL as its container image does, with `deploy/postgresql/init.sql`.
+
+    `url` belongs to the unprivileged role, and `admin` to the superuser, who needs the Unix socket.
+    """
+    initdb, postgres, psql = map(_postgresql_program, ("initdb", "postgres", "psql"))
+    run_as = unprivileged()
+    home = make_home("postgresql", run_as)
+    port, password = free_port(), secrets.token_hex(16)
+    entry |= {
+        "home": str(home),
+        "port": port,
+        "password": password,
+        "url": f"postgresql://medmost:{password}@127.0.0.1:{port}/medmost",
+        "admin": f"postgresql://postgres@/postgres?host={home}&port={port}",
+    }
+    (home / "password").write_text(password)
+    (home / "password").chmod(0o644)  # the directory is private
+    authentication = ["--pwfile=password", "--auth-local=trust", "--auth-host=scram-sha-256"]
+    command = [initdb, "--pgdata=data", "--username=postgres", "--locale=C.UTF-8", "--no-sync"]
+    execute([*command, *authentication], "initdb", cwd=home, **run_as)
+    server = [postgres, "-D", "data", "-h", "127.0.0.1", "-p", str(port), "-k", str(home)]
+    serve(entry, server, folder / "compose_postgresql.log", cwd=str(home), **run_as)
+    wait("compose_postgresql", folder, entry, HEALTH_CHECKS["compose_postgresql"])
+    script = [psql, entry["admin"], "-X", "-v", "ON_ERROR_STOP=1", "-f", str(DEPLOY / "postgresql/init.sql")]
+    execute(script, "init.sql", env={"POSTGRES_PASSWORD": password})
+
+
+def _start_pgbouncer(folder: Path, entry: Entry) -> None:
+    """Start PgBouncer in front of its own PostgreSQL server, whose URL is recorded as `direct`."""
+    pgbouncer = program_path("pgbouncer", "PgBouncer", "/usr/sbin")
+    _start_compose_postgresql(folder, entry)
+    home, port, password = Path(entry["home"]), free_port(), entry["password"]
+    target = f"host=127.0.0.1 port={entry['port']} dbname=medmost"
+    databases = "".join(f"{name} = {target} {options}\n" for name, options in POOLS.items())
+    (home / "users").write_text(f'"medmost" "{password}"\n')
+    (home / "pgbouncer.ini").write_text(
+        f"[databases]\n{databases}[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\n"
+        "unix_socket_dir =\nauth_type = scram-sha-256\nauth_file = users\nadmin_users = medmost\n"
+    )
+    url = f"postgresql://medmost:{password}@127.0.0.1:{port}/session"
+    entry |= {"direct": entry["url"], "url": url, "port": port}
+    serve(entry, [pgbouncer, "pgbouncer.ini"], folder / "pgbouncer.log", cwd=str(home), **unprivileged())
+    wait("pgbouncer", folder, entry, HEALTH_CHECKS["pgbouncer"])
+
+
+def _accepts_queries(url: str) -> bool:
+    command = [_postgresql_program("psql"), url, "-XAtqc", "SELECT 1"]
+    return subprocess.run(command, capture_output=True, timeout=30, check=False).returncode == 0
+
+
+HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
+    "nginx": lambda entry: first_answer(entry["port"], b"GET / HTTP/1.0\r\n\r\n") is not None,
+    "compose_postgresql": lambda entry: _accepts_queries(entry["admin"]),
+    "pgbouncer": lambda entry: _accepts_queries(entry["url"]),
+}
+STARTS: Mapping[str, Callable[[Path, Entry], None]] = {
+    "nginx": _start_nginx,
+    "compose_postgresql": _start_compose_postgresql,
+    "pgbouncer": _start_pgbouncer,
+}

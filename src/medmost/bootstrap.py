@@ -246,7 +246,7 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
         ),
         subscribe=subscribe,
         told=write_metrics_callback(metrics, throughput, context.clock),
-        count_pass=poll_metrics_callback(metrics),
+        count_pass=poll_metrics_callback(metrics, throughput),
         lookout=EnvironmentGuard(
             context, database, systems, canaries_of(config, context.mappings), config.environment.name
         ),
@@ -381,11 +381,15 @@ def write_metrics_callback(
             if outcome.what == "ok":
                 metrics.delivered(request.side.value, request.kind, now - request.first_at)
                 throughput.carried(request.side.value, now, now - request.first_at)
+            elif outcome.error is not None:
+                throughput.failed(request.side.value)
 
     return count
 
 
-def poll_metrics_callback(metrics: Metrics) -> Callable[[Side, str, PollResult, float], None]:
+def poll_metrics_callback(
+    metrics: Metrics, throughput: Throughput
+) -> Callable[[Side, str, PollResult, float], None]:
     """Return a callback that records the duration and the result of each polling cycle."""
 
     def count(side: Side, kind: str, result: PollResult, seconds: float) -> None:
@@ -393,6 +397,8 @@ def poll_metrics_callback(metrics: Metrics) -> Callable[[Side, str, PollResult, 
         outcome = "done" if error is None else "transient" if isinstance(error, Transient) else "fatal"
         outcome = "page_error" if error is not None and error.code == "MM-SYS-PAGE" else outcome
         metrics.polled(side.value, kind, outcome, max(0.0, seconds))
+        if error is not None:
+            throughput.failed(side.value)
 
     return count
 

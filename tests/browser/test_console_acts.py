@@ -159,9 +159,8 @@ async def test_policy_number_never_appears_in_urls(desk: Desk) -> None:
     page = await desk.sits("anna")
     urls: list[str] = []
     page.on("request", lambda request: urls.append(request.url))
-    await desk.opens(page, "Поиск")
-    await page.get_by_label("Номер полиса").fill(number)
-    await page.get_by_role("button", name="Найти").click()
+    await page.get_by_role("searchbox", name="Быстрый поиск").fill(number)
+    await page.keyboard.press("Enter")
     await page.locator("[data-pair] a").first.click()
     await expect(page.get_by_role("heading", name="История изменений")).to_be_visible()
     assert not [url for url in urls if number in url]

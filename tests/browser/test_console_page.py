@@ -19,6 +19,7 @@ from browser.watched import MARKS, Watched, chromium, fits, picture
 from medmost.console.app import make_console
 from medmost.domain.record import Side
 from medmost.operations.base import Attention
+from medmost.operations.conditions import Conditions, Disruption
 from medmost.server.http import serve
 from medmost.web.ports import ConsolePorts
 from support.console.users import PASSWORD, gate_with_people
@@ -84,6 +85,7 @@ class StubBackend:
             "kinds": self.kinds,
             "deliveries": deliveries,
             "decided_conflicts": 31,
+            "oldest_delivery_seconds": 4,
         }
 
     async def hook(self, side: Side, headers: Mapping[str, str], body: bytes) -> int:
@@ -104,11 +106,23 @@ class StubBackend:
             "carried": [round(30 - 9 * wave) for wave in waves],
             "most": [round(0.6 - wave / 8, 1) for wave in waves],
         }
-        gosuslugi["whole"], emias["whole"] = (
-            {"carried": sum(series["carried"]), "most": max(series["most"])} for series in (gosuslugi, emias)
-        )
+        for series in (gosuslugi, emias):
+            series |= {"errors": [0] * 60, "backlog": [count // 8 for count in series["carried"]]}
+        for minute in range(30, 38):  # EMIAS is down, and the backlog is sent when it returns
+            emias["carried"][38] += emias["carried"][minute]
+            emias["backlog"][minute] = emias["backlog"][minute - 1] + emias["carried"][minute]
+            emias["carried"][minute], emias["errors"][minute], emias["most"][minute] = 0, 4, None
+        for series in (gosuslugi, emias):
+            series["whole"] = {name: sum(series[name]) for name in ("carried", "errors")} | {
+                name: max(filter(None, series[name])) for name in ("most", "backlog")
+            }
         steps = list(range(now - 3540, now + 1, 60))
-        return {"span": "hour", "step": 60, "at": steps, "gosuslugi": gosuslugi, "emias": emias}
+        outages = [{"system": "emias", "since": steps[30], "until": steps[38]}]
+        return {"step": 60, "at": steps, "gosuslugi": gosuslugi, "emias": emias, "outages": outages}
+
+    async def conditions(self) -> Conditions:
+        down = [name for name, system in self.systems.items() if not system["reachable"]]
+        return Conditions([Disruption(what="outage", system=name, queued=13) for name in down])
 
 
 class Screen:
@@ -144,6 +158,7 @@ async def screen(watched: Watched, tmp_path: Path) -> AsyncIterator[Screen]:
             hook=backend.hook,
             metrics=lambda: b"",
             ready=list,
+            conditions=backend.conditions,
             attention=lambda: backend.attention,
             support="Горячая линия: 8-800-000-00-00, круглосуточно\nПочта: support@example.ru",
         )
@@ -157,6 +172,9 @@ async def screen(watched: Watched, tmp_path: Path) -> AsyncIterator[Screen]:
 async def test_page_updates_automatically(screen: Screen) -> None:
     page = await screen.open(viewport={"width": 1280, "height": 900})
     await expect(page.locator(".overall .pill")).to_have_text("Синхронизация работает, есть задачи")
+    await expect(page.locator("[data-chart][data-outages='1']")).to_have_count(4, timeout=TIMEOUT_MS)
+    await expect(page.locator("[data-chart=errors] .e")).to_have_text("ЕМИАС 32")
+    await expect(page.locator("[data-banner]")).to_have_count(0)
     await picture(page, "console")
     screen.backend.systems["emias"] = {
         **screen.backend.systems["emias"],
@@ -165,12 +183,13 @@ async def test_page_updates_automatically(screen: Screen) -> None:
     }
     screen.backend.systems["gosuslugi"]["signer"] = "ecdsa"
     screen.backend.kinds["policy"]["level"] = 1000
-    await expect(page.locator("[data-system=emias] h2 .pill")).to_have_text("Нет связи", timeout=TIMEOUT_MS)
+    await expect(page.locator("[data-system=emias] h3 .pill")).to_have_text("Нет связи", timeout=TIMEOUT_MS)
     await expect(page.locator("[data-health=unhealthy]")).to_be_visible()
     await expect(page.locator("[data-kind=policy] .percent")).to_contain_text("100")
     await expect(page.locator("[data-system=gosuslugi] .warning")).to_contain_text("ECDSA")
-    await page.reload()
-    await expect(page).to_have_title(re.compile("^Сбой синхронизации · "))
+    banner = page.locator("[data-banner=outage]")
+    await expect(banner).to_contain_text("ЕМИАС: нет связи в очереди: 13", timeout=TIMEOUT_MS)
+    await expect(page).to_have_title(re.compile("^ЕМИАС: нет связи · "))
     await expect(page.locator("link[rel=icon]")).to_have_attribute("href", "/static/icon-bad.svg")
     assert screen.watched.complaints == []
 

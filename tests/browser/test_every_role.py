@@ -12,9 +12,17 @@ from dataclasses import dataclass, field
 
 import pytest
 import pytest_asyncio
-from playwright.async_api import Page
+from playwright.async_api import Page, expect
 
-from browser.watched import AXE, MARKS, Watched, chromium, shuts_out_in_english, shuts_out_somebody
+from browser.watched import (
+    AXE,
+    MARKS,
+    Watched,
+    chromium,
+    misplaced_controls,
+    shuts_out_in_english,
+    shuts_out_somebody,
+)
 from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.features.exports import views as exports
 from support.console.populated import something_everywhere
@@ -180,7 +188,10 @@ AUDITED_ROLES = (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.AUDITOR, Role.
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("role", AUDITED_ROLES)
 async def test_every_page_is_accessible(matrix: Matrix, role: Role) -> None:
-    """axe-core finds no violations in light or dark mode, at desktop or phone width, in either language."""
+    """axe-core finds no violations, and no control lies outside its container.
+
+    Each page is checked in light and dark mode, at desktop and phone width, and in both languages.
+    """
     matrix.watched.complaints.clear()
     covered = set[Right]().union(*(RIGHTS[other] for other in AUDITED_ROLES[: AUDITED_ROLES.index(role)]))
     routes = [route for route, right in matrix.pages.items() if right in RIGHTS[role] - covered]
@@ -192,6 +203,24 @@ async def test_every_page_is_accessible(matrix: Matrix, role: Role) -> None:
         problems += [(url, "en", *problem) for problem in await shuts_out_in_english(page)]
     assert (problems, matrix.watched.complaints) == ([], [])
     assert routes
+
+
+async def test_a_control_outside_its_container_is_detected(matrix: Matrix) -> None:
+    page = await matrix.sign_in_as(Role.SENIOR, "ru")
+    await page.goto(f"{matrix.here.url}/stages")
+    assert await misplaced_controls(page) == []
+    select = page.locator("main td select").first
+    await select.evaluate("select => { select.style.translate = '-40px'; }")
+    assert len(await misplaced_controls(page)) == 1
+
+
+async def test_longest_menu_fits_a_window_800_pixels_high(matrix: Matrix) -> None:
+    page = await matrix.sign_in_as(Role.SENIOR, "ru")
+    await page.set_viewport_size({"width": 1280, "height": 800})
+    await page.goto(matrix.here.url)
+    for control in await page.locator("#menu a, header :is(a, button, input):visible").all():
+        await expect(control).to_be_in_viewport(ratio=1)
+    assert await page.locator("#menu li").count() == await page.locator("#menu li svg").count() > 15
 
 
 async def test_audited_roles_cover_every_page(matrix: Matrix) -> None:

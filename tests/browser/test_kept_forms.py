@@ -178,7 +178,7 @@ async def test_shortcuts_work_in_any_keyboard_layout(room: Console) -> None:
     await press("Щ", "KeyO")
     await page.wait_for_url(room.here.url + "/")
     await press(".", "Slash")
-    await page.wait_for_url("**/search")
+    await expect(page.get_by_role("searchbox")).to_be_focused()
 
 
 async def test_dictionary_field_is_a_dropdown(room: Console) -> None:

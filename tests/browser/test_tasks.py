@@ -118,7 +118,7 @@ async def view_overnight_incidents(page: Page) -> None:
 
 async def find_patient(page: Page) -> None:
     await page.keyboard.press("/")
-    await page.get_by_label("Номер полиса").fill(policy(50)["policyNumber"])
+    await page.locator(":focus").fill(policy(50)["policyNumber"])
     await page.keyboard.press("Enter")
     await expect(page.locator("[data-pair]")).to_contain_text("Чижова А.")
 

@@ -33,6 +33,34 @@ RELOAD_SCRIPT = """async () => {
   return document.documentElement.lang;
 }"""
 """Fetches the current URL again and renders the response, including its scripts, in the same window."""
+MISPLACED_CONTROLS_SCRIPT = """() => {
+  const closed = [...document.querySelectorAll("details:not([open])")];
+  for (const details of closed) details.open = true;
+  const outside = (inner, outer, sides) => sides.some(([start, end]) =>
+    inner[start] < outer[start] - 1 || inner[end] > outer[end] + 1);
+  const HORIZONTAL = [["left", "right"]], BOTH = [...HORIZONTAL, ["top", "bottom"]];
+  const problems = [];
+  for (const control of document.querySelectorAll("a[href], button, input, select, textarea, summary")) {
+    if (!control.checkVisibility() || control.closest(".skip, .unseen")) continue;
+    const box = control.getBoundingClientRect(), header = control.closest("thead");
+    if (header && getComputedStyle(header).clipPath !== "none") continue;  // hidden in a stacked table
+    let container = control.parentElement;
+    for (; container; container = container.parentElement) {
+      const style = getComputedStyle(container);
+      const isBox = container.matches(".card, td, th, form, main, header, nav, aside, dialog, html");
+      if (style.display === "contents" || !(isBox || style.overflowX !== "visible")) continue;
+      const clips = ["hidden", "clip"].includes(style.overflowY);
+      if (outside(box, container.getBoundingClientRect(), clips ? BOTH : HORIZONTAL)) break;
+    }
+    const name = (element) => element.cloneNode().outerHTML.slice(0, 100);
+    if (container) problems.push(`${name(control)} is outside ${name(container)}`);
+    else if (control.matches("button") && control.scrollWidth > control.clientWidth + 1)
+      problems.push(`${name(control)} is narrower than its label`);
+  }
+  for (const details of closed) details.open = false;
+  return problems.slice(0, 3);
+}"""
+"""Finds controls that extend beyond a card, cell, form, scrolling area or the window."""
 MARKS = [
     pytest.mark.browser,
     pytest.mark.slow,
@@ -114,6 +142,7 @@ async def shuts_out_somebody(page: Page) -> list[tuple[object, ...]]:
     for width in (390, 1280):
         await page.set_viewport_size({"width": width, "height": 900})
         problems += [] if await fits(page) else [(width, "wider than the window")]
+        problems += [(width, problem) for problem in await misplaced_controls(page)]
         await page.emulate_media(color_scheme="light")
         problems += [(width, "light", *violation) for violation in await shuts_out(page)]
         await page.emulate_media(color_scheme="dark")
@@ -136,6 +165,11 @@ async def fits(page: Page) -> bool:
     """Return whether the page needs no horizontal scrolling after its fonts and layout are ready."""
     await page.evaluate("document.fonts.ready.then(() => new Promise(requestAnimationFrame))")
     return bool(await page.evaluate("document.documentElement.scrollWidth <= window.innerWidth"))
+
+
+async def misplaced_controls(page: Page) -> list[str]:
+    """Return the first few controls that lie outside one of their containers, with all sections expanded."""
+    return list(await page.evaluate(MISPLACED_CONTROLS_SCRIPT))
 
 
 async def picture(page: Page, name: str) -> None:

@@ -25,6 +25,7 @@ from medmost.console.soap import soap_routes
 from medmost.domain.errors import MedmostError
 from medmost.features.citizen import views as citizen
 from medmost.operations.base import Answer, Request, WriteOperation
+from medmost.operations.conditions import Conditions
 from medmost.operations.discovery import modules_of
 from medmost.web.guards import WebRequest, check_origin, guard, language_cookie, optional_user
 from medmost.web.ports import ConsolePorts
@@ -89,16 +90,24 @@ def make_console(ports: ConsolePorts) -> Litestar:
     def provide_ports(request: WebRequest) -> ConsolePorts:
         return ports_for(optional_user(request), ports)
 
+    async def before_request(request: WebRequest) -> None:
+        """Check the origin, and refresh the data for the banners and the menu before a page is rendered."""
+        await check_origin(request)
+        handler = request.route_handler
+        if optional_user(request) and not handler.include_in_schema and not handler.opt.get("by_itself"):
+            request.app.state.conditions = await ports.conditions()
+
     return Litestar(
         handlers,
         dependencies={"ports": Provide(provide_ports, sync_to_thread=False)},
         guards=[guard],
-        before_request=check_origin,
+        before_request=before_request,
         before_send=[_add_response_headers],
         state=State(
             {
                 "gate": ports.gate,
                 "proxies": TrustedProxies(ports.trusted_proxies),
+                "conditions": Conditions(),
                 "titles": ports.titles,
                 "kinds": ports.kinds,
                 "openid": ports.provider is not None,

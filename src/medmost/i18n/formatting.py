@@ -18,7 +18,14 @@ MAX_DIFF_CHARS = 2000
 """Maximum length for a character-level diff. Longer diffs are too slow to compute and hard to read."""
 
 
-_DATE: Final = re.compile(r"(\d{4})-(\d\d)-(\d\d)(?:T(\d\d:\d\d)(?::00)?(?:\+03:00)?)?")
+MIN_DIFF_SIMILARITY: Final = 0.5
+"""Less similar values are unrelated, so the characters that they happen to share are not worth showing."""
+
+
+DATE_FORMATS: Final[Mapping[Lang, str]] = {"ru": "%d.%m.%Y", "en": "%Y-%m-%d"}
+
+
+_DATE: Final = re.compile(r"(\d{4})-(\d\d)-(\d\d)(?:T(\d\d:\d\d)(?::00|(:\d\d(?:\.\d+)?))?(?:\+03:00)?)?")
 
 
 _BRAKE: Final = re.compile(r"(\w+):(\w+)(?:/(\d+))?")
@@ -47,13 +54,17 @@ def as_text(value: Any) -> str:
 
 
 def format_value(value: Any, codes: Mapping[str, str], lang: Lang) -> str:
-    """Format a canonical value for display. In Russian, codes become labels and dates become DD.MM.YYYY."""
-    if lang == "ru" and isinstance(value, str):
+    """Format a canonical value for display. Codes become labels, and dates are localized.
+
+    `codes` contains the Russian labels of the field's codes. Built-in codes also have English labels.
+    """
+    if isinstance(value, str):
         if value in codes:
-            return codes[value]
+            return codes[value] if lang == "ru" else TEXTS[lang].get(f"value_{value}", value)
         if match := _DATE.fullmatch(value):
-            year, month, day, time = match.groups()
-            return f"{day}.{month}.{year}{' ' + time if time else ''}"
+            year, month, day, time, seconds = match.groups("")
+            date = f"{day}.{month}.{year}" if lang == "ru" else f"{year}-{month}-{day}"
+            return f"{date} {time}{seconds}".rstrip()
     if isinstance(value, bool):
         return {("ru", True): "да", ("ru", False): "нет", ("en", True): "yes", ("en", False): "no"}[
             lang, value
@@ -66,7 +77,7 @@ def format_value(value: Any, codes: Mapping[str, str], lang: Lang) -> str:
 
 
 def compared(value: Any, other: Any) -> list[DiffFragment]:
-    """Split `value` into fragments and mark those that differ from `other`."""
+    """Split `value` into fragments and mark those that differ from `other`, or all of an unrelated value."""
     a, b = as_text(value), as_text(other)
     if max(len(a), len(b)) > MAX_DIFF_CHARS:
         return [(a, a != b)]
@@ -74,7 +85,10 @@ def compared(value: Any, other: Any) -> list[DiffFragment]:
     for opcode, start, end, _, _ in SequenceMatcher(None, a, b, autojunk=False).get_opcodes():
         if start != end:
             pieces.append((a[start:end], opcode != "equal"))
-    return pieces
+    # Sorting gives both values the same verdict, because the ratio depends on the order.
+    first, second = sorted((a.casefold(), b.casefold()))
+    is_related = SequenceMatcher(None, first, second, autojunk=False).ratio() >= MIN_DIFF_SIMILARITY
+    return pieces if is_related or not a or look_alike(pieces) else [(a, True)]
 
 
 def look_alike(parts: Sequence[DiffFragment]) -> list[str]:
@@ -94,12 +108,25 @@ def look_alike(parts: Sequence[DiffFragment]) -> list[str]:
     return sorted(keys)
 
 
-def at(moment: float | str | None) -> str:
-    """Format a Unix timestamp or an ISO 8601 string in Moscow time."""
+def at(moment: float | str | None, lang: Lang = "ru") -> str:
+    """Format a Unix timestamp or an ISO 8601 string in Moscow time, to the second."""
     if moment is None or moment == "":
         return ""
     time = datetime.fromisoformat(moment) if isinstance(moment, str) else datetime.fromtimestamp(moment, UTC)
-    return f"{time.astimezone(MOSCOW):%d.%m.%Y %H:%M:%S}"
+    return time.astimezone(MOSCOW).strftime(f"{DATE_FORMATS[lang]} %H:%M:%S")
+
+
+def short_time(time: datetime, lang: Lang) -> str:
+    """Format a time in Moscow time, to the minute. The date is omitted if it is today."""
+    local = time.astimezone(MOSCOW)
+    is_today = local.date() == datetime.now(MOSCOW).date()
+    return local.strftime("%H:%M" if is_today else f"{DATE_FORMATS[lang]} %H:%M")
+
+
+def format_number(value: float, lang: Lang) -> str:
+    """Format a number with thousands separators: 1 234 567 in Russian and 1,234,567 in English."""
+    text = f"{value:,}"
+    return text.replace(",", "\u00a0") if lang == "ru" else text
 
 
 def brake_in_words(reason: str, lang: Lang) -> str:
@@ -146,7 +173,9 @@ def found_in(value_class: str, lang: Lang) -> str:
         return value_class
     match = _SIZED_VALUE_CLASS.fullmatch(value_class)
     if match is None:
-        return _VALUE_CLASSES_RU.get(value_class) or value_class.translate(_DATE_LETTERS)
+        return _VALUE_CLASSES_RU.get(value_class) or _DATE_PATTERN.sub(
+            lambda pattern: pattern[0].translate(_DATE_LETTERS), value_class
+        )
     return f"{_VALUE_CLASSES_RU[match[1]]} {match[2]} {_VALUE_CLASSES_RU.get(match[3], '')}".rstrip()
 
 
@@ -172,7 +201,8 @@ _VALUE_CLASSES_RU: Final = {
 
 
 _DATE_LETTERS: Final = str.maketrans("YMDHS", "ГМДЧС")
-"""Translates the remaining descriptions, which are date patterns such as YYYY-MM-DD."""
+_DATE_PATTERN: Final = re.compile(r"\b(?:YYYY|MM|DD|HH|SS)(?:[-.:/ T]?(?:YYYY|MM|DD|HH|SS))+\b")
+"""Matches a date pattern such as YYYY-MM-DD. Any other text can be a code, which must not be translated."""
 
 
 def lasting(value: float | None, lang: Lang) -> str:
@@ -183,5 +213,5 @@ def lasting(value: float | None, lang: Lang) -> str:
 def pause_note(item: Mapping[str, Any], lang: Lang) -> str:
     """Describe who set a pause, when it ends and why. Missing details are omitted."""
     texts, until = TEXTS[lang], parse(item.get("until"))
-    parts = [item.get("by", ""), f"{texts['until']} {until.astimezone(MOSCOW):%d.%m %H:%M}" if until else ""]
+    parts = [item.get("by", ""), f"{texts['until']} {short_time(until, lang)}" if until else ""]
     return ": ".join(filter(None, (", ".join(filter(None, parts)), item.get("reason", ""))))

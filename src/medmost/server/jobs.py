@@ -27,9 +27,10 @@ from medmost.features.runs.scheduler import run_requested_jobs
 from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.stages.pauses import end_expired_pauses
 from medmost.features.status.collect import status
+from medmost.features.status.conditions import end_outage_from_last_run, save_activity
 from medmost.operations.progress import Operate
 from medmost.store.controls import stages
-from medmost.store.history import counters, throughput
+from medmost.store.history import activity, counters, throughput
 from medmost.store.records import overdue
 from medmost.store.sizes import size_metrics
 from medmost.store.transaction import Transaction
@@ -57,7 +58,7 @@ def jobs(
     coroutines = [
         app.engine.run(stop, roles),
         app.agreed.keep(stop),
-        save_throughput(app, stop),
+        save_throughput(app, stop, schedules="schedule" in roles),
         SecretReloader(app).keep(stop, tells="notify" in roles),
     ]
     if "schedule" in roles:
@@ -107,16 +108,22 @@ def _oldest_due(tx: Transaction, app: App) -> dict[str, float]:
     return overdue.oldest_due_seconds(tx, context.mappings, context.clock.now(), in_maintenance)
 
 
-async def save_throughput(app: App, stop: asyncio.Event) -> None:
-    """Save record counts and latencies every few seconds, and downsample old data."""
-    downsampled_at = 0.0
+async def save_throughput(app: App, stop: asyncio.Event, *, schedules: bool) -> None:
+    """Save the data for the overview's charts every few seconds, and downsample old data.
+
+    Only a process that `schedules` samples the backlog, which is the same for all processes.
+    """
+    downsampled_at, unchecked = 0.0, list(Side) if schedules else []
     while not stop.is_set():
         await paused(stop, throughput.BUCKET_SECONDS)
         if counts := app.pulse.take():
             await app.database.write(partial(throughput.add, counts=counts))
+        await save_activity(app, samples_backlog=schedules)
+        unchecked = [side for side in unchecked if not await end_outage_from_last_run(app, side)]
         if app.context.clock.now() - downsampled_at > THIN_SECONDS:
             downsampled_at = app.context.clock.now()
             await app.database.write(partial(throughput.downsample, now=downsampled_at))
+            await app.database.write(partial(activity.purge, now=downsampled_at))
 
 
 async def check_certificate_and_disk(app: App, stop: asyncio.Event) -> None:

@@ -34,6 +34,7 @@ from medmost.features.documents.remd.client import load_error_actions
 from medmost.features.notifications.state import Event
 from medmost.features.status.approvals import pending_attention_items
 from medmost.features.status.collect import status
+from medmost.features.status.conditions import current_conditions
 from medmost.files.tempdir import delete_abandoned_directories
 from medmost.operations.base import Attention
 from medmost.operations.progress import Operate, Progress
@@ -201,6 +202,7 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
         metrics=app.metrics.render,
         ready=ready,
         attention=attention,
+        conditions=partial(current_conditions, app),
         gate=Auth(
             app.database,
             app.context.clock.now,

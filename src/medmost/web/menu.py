@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Final
 
 from medmost.auth.roles import Right, SignedInUser
@@ -19,7 +19,6 @@ GROUPS: Final[tuple[tuple[str, tuple[tuple[str, str, Right], ...]], ...]] = (
             ("/signing", "menu_signing", Right.OWN_DOCUMENTS),
             ("/entries", "menu_entries", Right.RECORDS),
             ("/bulk", "menu_bulk", Right.RECORDS),
-            ("/search", "menu_search", Right.RECORDS),
         ),
     ),
     (
@@ -30,11 +29,6 @@ GROUPS: Final[tuple[tuple[str, tuple[tuple[str, str, Right], ...]], ...]] = (
             ("/brakes", "menu_brakes", Right.STATE),
             ("/schedule", "menu_schedule", Right.STATE),
             ("/systems", "menu_systems", Right.STATE),
-        ),
-    ),
-    (
-        "menu_fields",
-        (
             ("/mappings", "menu_mappings", Right.STATE),
             ("/drift", "menu_drift", Right.STATE),
         ),
@@ -55,15 +49,17 @@ Group = tuple[str, list[tuple[str, str, bool]]]
 """A group's title and pages. A page consists of a path, a label and whether it is the current page."""
 
 
-def menu(user: SignedInUser, current_path: str, texts: Mapping[str, str]) -> list[Group]:
-    """Return the menu groups that contain at least one page that the user may open."""
+def menu(
+    user: SignedInUser, current_path: str, texts: Mapping[str, str], unused_pages: Collection[str] = ()
+) -> list[Group]:
+    """Return the menu groups with the pages that the user may open, except for those of unused features."""
     groups = [
         (
             texts[title] if title else "",
             [
                 (path, texts[key], _is_current(path, current_path))
                 for path, key, right in pages
-                if user.may(right)
+                if user.may(right) and (path not in unused_pages or _is_current(path, current_path))
             ],
         )
         for title, pages in GROUPS

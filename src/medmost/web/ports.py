@@ -11,6 +11,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.i18n.names import Titles
 from medmost.operations.base import Answer, Attention, Request
+from medmost.operations.conditions import Conditions
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from medmost.web.proxies import LOOPBACK
 
@@ -31,6 +32,10 @@ SoapHandler = Callable[[IncomingCall], Awaitable[SoapResponse]]
 """A handler for incoming calls to a SOAP service that medmost provides."""
 
 
+async def _no_conditions() -> Conditions:
+    return Conditions()
+
+
 @dataclass(frozen=True, kw_only=True)
 class ConsolePorts:
     """The dependencies of the console.
@@ -41,6 +46,7 @@ class ConsolePorts:
         metrics: Returns the Prometheus metrics.
         ready: Returns the reasons why medmost is not ready, or an empty list. May be sync or async.
         attention: Returns the items that need an operator's attention. May be sync or async.
+        conditions: Returns the data for the banners and the menu. It is called for every page.
         gate: The authentication service.
         run: Executes an operation and returns its result. Pages use the same operations as commands.
         support: Support information displayed to users.
@@ -59,6 +65,7 @@ class ConsolePorts:
     attention: Callable[[], list[Attention] | Awaitable[list[Attention]]]
     gate: Auth
     run: Run
+    conditions: Callable[[], Awaitable[Conditions]] = _no_conditions
     support: str = ""
     linking: Linking | None = None
     provider: Provider | None = None

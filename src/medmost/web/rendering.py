@@ -10,6 +10,7 @@ from types import MappingProxyType
 from typing import Any, Final
 
 import jinja2
+from jinja2.runtime import Context
 from litestar import MediaType, Response
 
 from medmost.domain.errors import MedmostError
@@ -20,6 +21,7 @@ from medmost.i18n.formatting import (
     brake_in_words,
     by_page,
     decider,
+    format_number,
     found_in,
     lasting,
     look_alike,
@@ -29,6 +31,8 @@ from medmost.i18n.formatting import (
 from medmost.i18n.journal_entries import act_name, sentence
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
 from medmost.i18n.texts import TEXTS, stage_name
+from medmost.operations.conditions import Conditions
+from medmost.web.banners import banners
 from medmost.web.filters import kept_filters, list_address
 from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.menu import may_open, menu
@@ -47,6 +51,12 @@ def template_directories() -> list[Path]:
     """Return the directory of shared layouts and macros, followed by each feature's templates."""
     web = Path(__file__).parent
     return [web / "templates", *sorted(web.parent.glob("features/*/templates"))]
+
+
+@jinja2.pass_context
+def _local_time(context: Context, moment: float | str | None) -> str:
+    """Format a time in the language of the page that is being rendered."""
+    return at(moment, context["lang"])
 
 
 @cache
@@ -72,7 +82,7 @@ def _environment(titles: tuple[tuple[str, tuple[str, str]], ...] = ()) -> jinja2
         lasting,
         duration,
         system_name,
-        at,
+        format_number,
         stage_name,
         pause_note,
         step_name,
@@ -84,6 +94,7 @@ def _environment(titles: tuple[tuple[str, tuple[str, str]], ...] = ()) -> jinja2
         would_fit,
     )
     environment.globals.update({helper.__name__: helper for helper in helpers})
+    environment.globals["at"] = _local_time
     environment.globals["kind_name"] = partial(kind_name, titles=dict(titles))
     return environment
 
@@ -111,7 +122,7 @@ def render_template(
             lang=lang,
             t=TEXTS[lang],
             kind_titles=kind_titles,
-            **({"me": None, "has_passkeys": False} | values),
+            **({"me": None, "has_passkeys": False, "banners": []} | values),
         )
     )
 
@@ -140,10 +151,12 @@ def render_screen(
     if isinstance(trouble, MedmostError):
         status_code = status_of(trouble)
     lang, user = page_language(request), optional_user(request)
-    menu_groups = menu(user, request.url.path, TEXTS[lang]) if user else []
+    conditions = request.app.state.get("conditions", Conditions())
+    menu_groups = menu(user, request.url.path, TEXTS[lang], conditions.unused_pages) if user else []
     kind_titles = request.app.state.get("titles", {})
     kinds: Mapping[str, Kind] = request.app.state.get("kinds", {})
     values |= {
+        "banners": banners(conditions, user, lang, kind_titles) if user else [],
         "trouble": trouble,
         "said": "" if trouble else request.query_params.get("said", ""),
         "openid": request.app.state.get("openid", False),

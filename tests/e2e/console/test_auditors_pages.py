@@ -21,10 +21,10 @@ async def test_journal_is_filtered_by_actor_type_and_date(tmp_path: Path) -> Non
             return " ".join(words(body.decode()).split())
 
         assert "Приостановлено: Талоны. Причина: плановые работы." in await read("")
-        assert "Система сообщила" in await read("") or "Выполнена полная загрузка" in await read("")
+        assert "Система сообщила" in await read("") or "Получены изменения" in await read("")
         user_entries = await read("people=yes")
         assert "плановые работы" in user_entries
-        assert "Выполнена полная загрузка" not in user_entries
+        assert "Получены изменения" not in user_entries
         now = here.app.context.clock.now()
         _, journal = await here.does("journal.page", since=now + 1)
         assert journal["rows"] == []

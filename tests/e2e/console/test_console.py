@@ -349,8 +349,8 @@ async def test_attention_list_is_masked_and_escaped(client: aiohttp.ClientSessio
     assert 'data-health="questions"' in html
     assert "7700008123456789" not in html
     assert "SIM_&lt;b&gt;X" in html
-    assert re.search("отклонено системой(<[^>]*>)* 7", html)
-    assert "с 23.11 10:00" in html
+    assert re.search(r'data-what="refused">\s*<span class="tally">7<', html)
+    assert "с 23.11.2026 10:00" in html
     assert 'href="/conflicts?kind=policy"' in html
     assert 'data-what="other"' in html
 

@@ -85,5 +85,5 @@ async def test_only_allowed_stages_are_offered(here: Office) -> None:
 async def test_failed_recheck_is_displayed_as_warning(here: Office) -> None:
     async with here.browser("senior") as client, client.session.get("/waiting?said=held_again") as response:
         text = await response.text()
-    assert '<p class="warning" role="alert">Причина ещё не устранена' in text
+    assert '<p class="warning" role="alert">Причина не устранена' in text
     assert "Причина устранена" not in text

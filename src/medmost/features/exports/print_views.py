@@ -60,7 +60,7 @@ def _of_conflict(row: ConflictLine, lang: Lang) -> list[str]:
     codes, hidden = row.codes or {}, TEXTS[lang]["hidden_short"]
     shown = (row.gosuslugi, row.emias)
     sides = [hidden if value is UNSET else format_value(value, codes, lang) for value in shown]
-    return [row.title[lang], *(text[:LONGEST] for text in sides), at(row.since)]
+    return [row.title[lang], *(text[:LONGEST] for text in sides), at(row.since, lang)]
 
 
 async def _waiting(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
@@ -84,7 +84,7 @@ async def _dead(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> li
     chosen.pop("state", None)
     lang = page_language(request)
     return [
-        Row(row.pair, row.kind, row.key, [system_name(row.side, lang), at(row.since), row.reason])
+        Row(row.pair, row.kind, row.key, [system_name(row.side, lang), at(row.since, lang), row.reason])
         for row in await ports.run(ListDead(**chosen, limit=MOST + 1))
     ]
 
@@ -96,7 +96,7 @@ async def _corrections(request: WebRequest, ports: ConsolePorts, chosen: Filters
     return [
         Row(row.pair, row.kind, row.key, [
             system_name(row.correct_at, lang), ", ".join(title[lang] for title in row.titles.values()),
-            row.organization, at(row.since),
+            row.organization, at(row.since, lang),
         ])
         for row in found.rows
     ]  # fmt: skip

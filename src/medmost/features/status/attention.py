@@ -8,8 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.auth.roles import Right, SignedInUser
-from medmost.domain.values.moscow_time import MOSCOW
-from medmost.i18n.formatting import pause_note
+from medmost.i18n.formatting import pause_note, short_time
 from medmost.i18n.names import Lang, Titles, kind_name, parse, system_name
 from medmost.i18n.texts import TEXTS
 from medmost.logging import mask
@@ -208,7 +207,7 @@ def _build_concern(
         parts=parts[:MAX_LISTED_PARTS],
         more=len(parts[MAX_LISTED_PARTS:]),
         note=note,
-        since=f"{min(times).astimezone(MOSCOW):%d.%m %H:%M}" if times else "",
+        since=short_time(min(times), lang) if times else "",
         advice=labels[f"do_{category}"],
         page=page,
     )

@@ -10,10 +10,18 @@ from medmost.domain.record import Side
 from medmost.features.assignments import store as assignments
 from medmost.features.double_entry import review
 from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES
-from medmost.features.status.schemas import Carried, ShowCounts, ShowMark, ShowTraffic, SystemTraffic, Traffic
+from medmost.features.status.schemas import (
+    Carried,
+    Outage,
+    ShowCounts,
+    ShowMark,
+    ShowTraffic,
+    SystemTraffic,
+    Traffic,
+)
 from medmost.store.channels import documents
 from medmost.store.controls import brakes, bulk_proposals, comparisons, mapping_versions, trials
-from medmost.store.history import journal, throughput
+from medmost.store.history import activity, incidents, journal, throughput
 from medmost.store.records import conflicts, deliveries
 from medmost.store.records import counts as state_counts
 from medmost.store.transaction import Transaction
@@ -26,6 +34,7 @@ SPANS: Final = {
     "month": (2_592_000, 14_400),
 }
 """The duration and the step size of each time span, in seconds."""
+MAX_OUTAGES: Final = 500
 LISTS: Final[dict[str, tuple[state_counts.CountedTable, tuple[str, ...]]]] = {
     "conflicts": ("conflict", ("open", "resolved", "decided", "void")),
     "waiting": ("pair", (*MANUAL_REVIEW_STATES, "foreign")),
@@ -73,12 +82,18 @@ async def show_mark(app: App, request: ShowMark) -> str:
 
 
 async def show_traffic(app: App, request: ShowTraffic) -> Traffic:
-    """Return the number of delivered records and their p50 and p95 latency, by system and time step."""
+    """Return the throughput, latency, errors and backlog by system and time step, and the outages."""
     span = request.span if request.span in SPANS else "hour"
     duration, step = SPANS[span]
     end = int(app.context.clock.now()) // step * step
     start = end - duration + step
-    rows = await app.database.read(lambda tx: throughput.since(tx, start, step))
+    rows, samples, outages = await app.database.read(
+        lambda tx: (
+            throughput.since(tx, start, step),
+            activity.since(tx, start, step),
+            incidents.outages(tx, start, MAX_OUTAGES),
+        )
+    )
     histograms = {
         key: [(row[2], row[3]) for row in group] for key, group in groupby(rows, key=lambda row: row[:2])
     }
@@ -88,14 +103,26 @@ async def show_traffic(app: App, request: ShowTraffic) -> Traffic:
         steps = [histograms.get((at, side.value), []) for at in starts]
         delivered = [sum(count for _, count in histogram) for histogram in steps]
         combined = sorted(bucket for histogram in steps for bucket in histogram)
+        errors, backlog = zip(*(samples.get((at, side.value), (0, 0)) for at in starts), strict=True)
         return SystemTraffic(
             delivered,
             [quantile(histogram, 0.5) for histogram in steps],
             [quantile(histogram, 0.95) for histogram in steps],
-            Carried(sum(delivered), quantile(combined, 0.5), quantile(combined, 0.95)),
+            Carried(
+                sum(delivered), quantile(combined, 0.5), quantile(combined, 0.95), sum(errors), max(backlog)
+            ),
+            list(errors),
+            list(backlog),
         )
 
-    return Traffic(span, step, starts, system_traffic(Side.GOSUSLUGI), system_traffic(Side.EMIAS))
+    return Traffic(
+        span,
+        step,
+        starts,
+        system_traffic(Side.GOSUSLUGI),
+        system_traffic(Side.EMIAS),
+        [Outage(outage.system, outage.since, outage.until) for outage in outages],
+    )
 
 
 def quantile(histogram: list[tuple[float, int]], share: float) -> float | None:

@@ -14,7 +14,7 @@ import msgspec
 
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.status.attention import Concern, concerns
-from medmost.i18n.formatting import lasting
+from medmost.i18n.formatting import format_number, lasting
 from medmost.i18n.names import Lang, Titles, duration, kind_name, parse, system_name
 from medmost.i18n.texts import TEXTS, stage_name
 from medmost.logging import mask
@@ -34,6 +34,19 @@ TOKEN_WARNING_SECONDS, CERTIFICATE_WARNING_DAYS = (
     60,
     30,
 )  # warn if fewer seconds (token) or days (certificate) remain
+
+
+SLOW_DELIVERY_SECONDS: Final = 900
+"""The age at which the oldest pending delivery is highlighted."""
+
+
+class Figure(msgspec.Struct, frozen=True):
+    """A headline figure. `tone` is `bad`, `busy` or empty."""
+
+    name: str
+    value: str
+    note: str
+    tone: str = ""
 
 
 class SystemView(msgspec.Struct, frozen=True, kw_only=True):
@@ -71,7 +84,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
 
     # One of all_paused, unhealthy, partly_paused, questions (running, but an operator is needed) and healthy.
     health: str
-    paused: list[str]  # the scope, author, end time and reason of each pause
+    figures: list[Figure]
     updated: str
     systems: list[SystemView]
     kinds: list[KindView]
@@ -98,11 +111,7 @@ def build_overview(
     current_concerns = concerns(status, attention, lang, titles)
     return View(
         health=_overall_health(status, running, bool(current_concerns)),
-        paused=[
-            _describe_pause(concern, len(status.get("kinds", {})))
-            for concern in current_concerns
-            if concern.note
-        ],
+        figures=_figures(status, lang),
         updated=f"{now.astimezone(MOSCOW):%H:%M:%S}",
         systems=[_system_view(side, systems[side], now, lang) for side in order],
         kinds=[
@@ -110,17 +119,61 @@ def build_overview(
             for name, kind_status in status.get("kinds", {}).items()
         ],
         deliveries=[(name, labels[name], int(deliveries.get(name, 0))) for name in DELIVERIES],
-        decided=number(status.get("decided_conflicts", 0), lang),
+        decided=format_number(status.get("decided_conflicts", 0), lang),
         concerns=current_concerns,
         # An outage is already listed in `concerns`.
         reasons=[mask(reason) for reason in reasons if not reason.startswith("MM-SYS-DOWN ")],
     )
 
 
-def _describe_pause(concern: Concern, kind_count: int) -> str:
-    """Return the details of a pause, preceded by its scope unless all kinds are paused."""
-    names = [part.name for part in concern.parts]
-    return concern.note if len(names) + concern.more == kind_count else f"{', '.join(names)} · {concern.note}"
+def _figures(status: Mapping[str, Any], lang: Lang) -> list[Figure]:
+    """Return the headline figures: records in sync, the backlog, its age and the records that need review."""
+    labels, deliveries = TEXTS[lang], status.get("deliveries", {})
+
+    def total(*names: str) -> int:
+        return sum(int(kind.get(name, 0)) for kind in status.get("kinds", {}).values() for name in names)
+
+    def note(key: str, **counts: int) -> str:
+        return labels[key].format(**{name: format_number(count, lang) for name, count in counts.items()})
+
+    in_sync, exchanged = total("level"), total("pairs") - total(*EXCLUDED_STATES)
+    waiting, dead = sum(deliveries.values()), deliveries.get("dead", 0)
+    oldest = status.get("oldest_delivery_seconds") if waiting else None
+    review, conflicts = total(*REVIEW_STATES), total("conflict")
+    return [
+        Figure(
+            "in_sync",
+            _percent(in_sync, exchanged, lang),
+            note("figure_in_sync_note", count=in_sync, total=exchanged),
+        ),
+        Figure(
+            "waiting",
+            format_number(waiting, lang),
+            note("figure_waiting_note", count=dead),
+            "bad" if dead else "",
+        ),
+        Figure(
+            "oldest",
+            "–" if oldest is None else duration(oldest, lang),
+            labels["figure_oldest_note" if waiting else "figure_oldest_none"],
+            "busy" if (oldest or 0) > SLOW_DELIVERY_SECONDS else "",
+        ),
+        Figure(
+            "review",
+            format_number(review, lang),
+            note("figure_review_note", count=conflicts),
+            "busy" if review else "",
+        ),
+    ]
+
+
+def _percent(part: int, total: int, lang: Lang) -> str:
+    """Format a share to a tenth of a percent. It is rounded down, so that 100% means all records."""
+    if total <= 0:
+        return "–"
+    tenths = part * 1000 // total
+    text = "100" if tenths == 1000 else f"{tenths // 10}{',' if lang == 'ru' else '.'}{tenths % 10}"
+    return f"{text}\u00a0%"
 
 
 def _overall_health(status: Mapping[str, Any], running: bool, has_concerns: bool) -> str:
@@ -134,12 +187,6 @@ def _overall_health(status: Mapping[str, Any], running: bool, has_concerns: bool
     if not running:
         return "unhealthy"
     return "partly_paused" if any(kinds + systems) else "questions" if has_concerns else "healthy"
-
-
-def number(value: float, lang: Lang) -> str:
-    """Format a number with thousands separators: 1 234 567 in Russian and 1,234,567 in English."""
-    text = f"{value:,}"
-    return text.replace(",", "\u00a0") if lang == "ru" else text
 
 
 def _system_view(side: str, status: Mapping[str, Any], now: datetime, lang: Lang) -> SystemView:
@@ -159,7 +206,7 @@ def _system_view(side: str, status: Mapping[str, Any], now: datetime, lang: Lang
             labels["no_token"] if token is None else duration(token, lang),
             token is None or token < TOKEN_WARNING_SECONDS,
         ),
-        (labels["calls"], number(status.get("calls_per_minute") or 0, lang), False),
+        (labels["calls"], format_number(status.get("calls_per_minute") or 0, lang), False),
     ]
     facts += _maintenance_and_retry_facts(status, lang)
     if days is not None:
@@ -185,7 +232,7 @@ def _maintenance_and_retry_facts(status: Mapping[str, Any], lang: Lang) -> list[
     facts = [(labels["maintenance"], labels["maintenance_on"], False)] if status.get("maintenance") else []
     for key, label in (("retries_per_minute", "retries"), ("retries_held_back", "retries_held")):
         if count := status.get(key):
-            facts.append((labels[label], number(count, lang), key == "retries_held_back"))
+            facts.append((labels[label], format_number(count, lang), key == "retries_held_back"))
     return facts
 
 
@@ -194,8 +241,6 @@ def _kind_view(name: str, status: Mapping[str, Any], lang: Lang, titles: Titles)
     pairs, in_sync = int(status.get("pairs", 0)), int(status.get("level", 0))
     excluded = sum(int(status.get(state, 0)) for state in EXCLUDED_STATES)
     exchanged = pairs - excluded  # foreign records and records without consent are not synchronized
-    tenths = in_sync * 1000 // exchanged if exchanged > 0 else 1000  # round down, so 100% means all
-    percent = f"{tenths // 10},{tenths % 10}" if lang == "ru" else f"{tenths // 10}.{tenths % 10}"
     held = [
         (state, labels[f"what_{state}"], int(status.get(state, 0)))
         for state in REVIEW_STATES
@@ -205,9 +250,9 @@ def _kind_view(name: str, status: Mapping[str, Any], lang: Lang, titles: Titles)
         name=name,
         title=kind_name(name, lang, titles),
         stage=stage_name(str(status.get("stage", "observe")), lang),
-        pairs=number(pairs, lang),
-        share=tenths / 10,
-        percent=("100" if tenths == 1000 else percent) + "\u00a0%" if exchanged > 0 else "–",
+        pairs=format_number(pairs, lang),
+        share=in_sync * 1000 // exchanged / 10 if exchanged > 0 else 100,
+        percent=_percent(in_sync, exchanged, lang),
         behind=int(status.get("behind", 0)),
         held=held,
         held_sum=sum(count for _, _, count in held),

@@ -160,15 +160,20 @@ class ShowMark(Request[str]):
 
 
 class Carried(Struct):
-    """The number of delivered records, and their p50 (`half`) and p95 (`most`) latency in seconds."""
+    """The number of delivered records, and their p50 (`half`) and p95 (`most`) latency in seconds.
+
+    `errors` is the number of failed writes and polls, and `backlog` is the peak number of queued deliveries.
+    """
 
     carried: int
     half: float | None
     most: float | None
+    errors: int
+    backlog: int
 
 
 class SystemTraffic(Struct):
-    """The delivery count and latencies of one system for each step, and for the entire span in `whole`.
+    """The statistics of one system for each step, and for the entire span in `whole`.
 
     The latencies are None for a step without deliveries.
     """
@@ -177,6 +182,16 @@ class SystemTraffic(Struct):
     half: list[float | None]
     most: list[float | None]
     whole: Carried
+    errors: list[int]
+    backlog: list[int]
+
+
+class Outage(Struct):
+    """A period in which a system was unreachable, in Unix time. `until` is None while it is ongoing."""
+
+    system: str
+    since: float
+    until: float | None
 
 
 class Traffic(Struct):
@@ -187,11 +202,12 @@ class Traffic(Struct):
     at: list[int]
     gosuslugi: SystemTraffic
     emias: SystemTraffic
+    outages: list[Outage]
 
 
 @operation("traffic", Right.OPEN)
 class ShowTraffic(Request[Traffic]):
-    """Get delivery counts and latency for a `span`: hour, day, week or month"""
+    """Get delivery counts, latency, backlog, errors and outages for a `span`: hour, day, week or month"""
 
     span: str | None = None
 

@@ -20,6 +20,7 @@ from medmost.features.status.presenters import View, build_overview
 from medmost.features.status.schemas import ShowCounts, ShowShift
 from medmost.i18n.names import Lang
 from medmost.i18n.texts import TEXTS
+from medmost.web.banners import Banner, banners
 from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts, maybe_await
@@ -56,6 +57,10 @@ async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> 
     )
 
 
+async def _banners(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> list[Banner]:
+    return banners(await ports.conditions(), me, lang, ports.titles)
+
+
 @get("/", include_in_schema=False, opt=STATE)
 async def home(request: WebRequest, ports: Ports) -> Response[str]:
     return render_screen(
@@ -69,7 +74,10 @@ async def home(request: WebRequest, ports: Ports) -> Response[str]:
 @get("/wall", include_in_schema=False, opt={"right": Right.OPEN})
 async def wall(request: WebRequest, ports: Ports) -> Response[str]:
     """Show the overview for a wall display. It requires no sign-in and identifies no records."""
-    return page("wall.html", page_language(request), view=await overview(ports, page_language(request), None))
+    lang = page_language(request)
+    return page(
+        "wall.html", lang, view=await overview(ports, lang, None), banners=await _banners(ports, lang, None)
+    )
 
 
 @get("/shift", include_in_schema=False, opt=STATE)
@@ -92,9 +100,11 @@ async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
         while True:
             me = await ports.gate.who(token, person=False) if token else None
             view = await overview(ports, lang, me)
+            inline_banners = [] if me else await _banners(ports, lang, None)  # a wall display has no header
             for part in ("now", "kinds"):
                 yield ServerSentEventMessage(
-                    event=part, data=render_template(f"{part}.html", lang, view=view, me=me)
+                    event=part,
+                    data=render_template(f"{part}.html", lang, view=view, me=me, banners=inline_banners),
                 )
             await asyncio.sleep(UPDATE_INTERVAL_SECONDS)
 
@@ -116,13 +126,19 @@ async def changes(request: WebRequest, ports: Ports, of: FromPath[str]) -> Serve
 
 @get("/counts", include_in_schema=False, opt=AUTO_REFRESH)
 async def counts(request: WebRequest, ports: Ports) -> dict[str, Any]:
-    """Return the count for each menu entry and the overall health, which every open tab displays."""
+    """Return the count for each menu entry, the overall health and the banners, which every tab displays."""
     me = optional_user(request)
     by_list = await ports.run(ShowCounts(me.organization if me is not None else ""))
     health = (await overview(ports, page_language(request), me)).health
     attention = filter_for_user(await maybe_await(ports.attention()), me)
     approvals = Counter(item["page"] for item in attention if item.get("what") == "approval")
     tone = TONES.get(health, "")
-    exchange = {"tone": tone, "word": TEXTS[page_language(request)][health] if tone else ""}
+    lang = page_language(request)
+    current = await _banners(ports, lang, me)
+    exchange = {
+        "tone": tone,
+        "word": current[0].title if current else TEXTS[lang][health] if tone else "",
+        "banners": render_template("banners.html", lang, me=me, banners=current).strip(),
+    }
     by_page = {f"/{name}": by_list.get(name, 0) for name in COUNTED_PAGES}
     return by_page | {page: approvals[page] for page in APPROVAL_PAGES} | {"exchange": exchange}

@@ -62,3 +62,16 @@ def since(tx: Transaction, moment: float, limit: int) -> list[StoredIncident]:
     """Return the incidents that were ongoing at or after `moment`, newest first."""
     clauses = "WHERE until IS NULL OR until >= ? ORDER BY since DESC LIMIT ?"
     return select_rows(tx, StoredIncident, "trouble", clauses, (moment, limit))
+
+
+def outage_start(tx: Transaction, system: str) -> float | None:
+    """Return the time at which the current outage of a system started, or None if none is recorded."""
+    query = "SELECT MIN(since) FROM trouble WHERE until IS NULL AND event = 'unreachable' AND system = ?"
+    start: float | None = tx.execute(query, (system,)).fetchone()[0]
+    return start
+
+
+def outages(tx: Transaction, moment: float, limit: int) -> list[StoredIncident]:
+    """Return the outages that were ongoing at or after `moment`, newest first."""
+    clauses = "WHERE (until IS NULL OR until >= ?) AND event = 'unreachable' ORDER BY since DESC LIMIT ?"
+    return select_rows(tx, StoredIncident, "trouble", clauses, (moment, limit))

@@ -48,11 +48,21 @@ class Throughput:
 
     def __init__(self) -> None:
         self._counts: Counter[tuple[int, str, float]] = Counter()
+        self._errors: Counter[str] = Counter()
 
     def carried(self, system: str, at: float, seconds: float) -> None:
         """Count a write to `system` that was confirmed at `at`, `seconds` after the change was detected."""
         within = LATENCY_BOUNDS[min(bisect_left(LATENCY_BOUNDS, seconds), len(LATENCY_BOUNDS) - 1)]
         self._counts[int(at) // BUCKET_SECONDS * BUCKET_SECONDS, system, within] += 1
+
+    def failed(self, system: str) -> None:
+        """Count a write to `system` or a poll of it that failed."""
+        self._errors[system] += 1
+
+    def take_errors(self) -> Mapping[str, int]:
+        """Return the number of failures by system and reset it."""
+        errors, self._errors = self._errors, Counter()
+        return errors
 
     def take(self) -> Counts:
         """Return the accumulated counts and reset them."""

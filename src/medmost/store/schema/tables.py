@@ -286,6 +286,16 @@ pulse = Table(
     PrimaryKeyConstraint("at", "system", "within"),
 )
 
+activity = Table(
+    "activity",
+    metadata,
+    Column("at", INT64, nullable=False),  # start of the minute, in Unix time
+    Column("system", String, nullable=False),
+    Column("errors", INT64, nullable=False),  # failed writes and polls
+    Column("backlog", INT64, nullable=False),  # the largest number of queued deliveries
+    PrimaryKeyConstraint("at", "system"),
+)
+
 event = Table(
     "event",
     metadata,

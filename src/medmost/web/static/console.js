@@ -6,9 +6,12 @@
 
   // An outage, a stop or a pause is seen on every page, and in a tab behind others.
   const title = document.title, icon = document.querySelector("link[rel=icon]"), usual = icon.href;
-  function show({ tone, word }) {
-    document.body.dataset.exchange = tone;
-    document.title = tone ? `${word} · ${title}` : title;
+  function show({ tone, word, banners }) {
+    const area = document.getElementById("banners"), fresh = document.createElement("template");
+    fresh.innerHTML = banners;
+    // Replacing unchanged banners would make a screen reader announce them again.
+    if (fresh.content.textContent.trim() !== area.textContent.trim()) area.replaceChildren(fresh.content);
+    document.title = word ? `${word} · ${title}` : title;
     icon.href = tone ? `/static/icon-${tone}.svg` : usual;
   }
 
@@ -32,6 +35,7 @@
     count();
     setInterval(count, COUNTS_EVERY);
     document.addEventListener("counts-changed", count);
+    document.addEventListener("visibilitychange", count);
     document.addEventListener("session-back", () => { over = false; count(); });
   }
 
@@ -114,7 +118,7 @@
     else if (key === "j") row(1);
     else if (key === "k") row(-1);
     else if (key === "?") document.getElementById("keys")?.showModal();
-    else if (key === "/" && document.querySelector('.menu a[href="/search"]')) location.assign("/search");
+    else if (key === "/" && document.getElementById("find")) document.getElementById("find").focus();
     else if (choice) { choice.checked = true; choice.focus(); }
     else if (!answer(Number(key))) return;
     event.preventDefault();

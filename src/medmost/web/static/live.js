@@ -17,7 +17,12 @@
       if (event.data !== mark) { mark = event.data; refresh(); }
     });
     for (const part of document.querySelectorAll("[data-part]")) {
-      source.addEventListener(part.dataset.part, (event) => { heard = Date.now(); morph(part, event.data, "innerHTML"); });
+      source.addEventListener(part.dataset.part, (event) => {
+        const health = () => document.querySelector("[data-health]")?.dataset.health, before = health();
+        heard = Date.now();
+        morph(part, event.data, "innerHTML");
+        if (health() !== before) document.dispatchEvent(new Event("counts-changed")); // update the banners too
+      });
     }
   }
 

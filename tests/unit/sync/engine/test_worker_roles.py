@@ -23,6 +23,7 @@ from medmost.server.jobs import jobs
 from medmost.server.run import operating
 from medmost.server.worker import ask_both, work
 from medmost.server.worker_metrics import serve_console, serve_metrics
+from medmost.store.history.throughput import Throughput
 from medmost.sync.engine.roles import ALL, ROLES, parse
 from medmost.sync.inbound.poll import PollResult
 from support.console.server import office
@@ -204,7 +205,7 @@ async def test_metrics_server_waits_for_its_port(tmp_path: Path, monkeypatch: py
 
 async def test_each_polling_cycle_is_timed() -> None:
     metrics = Metrics(["visit"])
-    count = poll_metrics_callback(metrics)
+    count = poll_metrics_callback(metrics, Throughput())
     for error, outcome in (
         (None, "done"),
         (Transient("MM-SYS-DOWN", "", ""), "transient"),

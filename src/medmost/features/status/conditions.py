@@ -1,0 +1,92 @@
+"""Collect the conditions that every console page displays, and sample the data for the overview's charts.
+
+The conditions are read for every page, so this module runs only a few small queries instead of the status.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from medmost.app import App
+from medmost.domain.record import BOTH, Side
+from medmost.features.double_entry import review
+from medmost.features.stages import pause_store
+from medmost.operations.conditions import Conditions, Disruption
+from medmost.store.channels import documents
+from medmost.store.controls import brakes, comparisons, stages
+from medmost.store.history import activity, incidents
+from medmost.store.transaction import Transaction
+
+_STAGES_WITHOUT_DOUBLE_ENTRY: Final = ("observe", "shadow", "full", "stopped")
+
+
+def is_reachable(app: App, side: Side) -> bool:
+    return app.engine.reachable[side] and app.systems[side].health().reachable
+
+
+async def current_conditions(app: App) -> Conditions:
+    """Return the outages, safety stops and pauses that are in effect, and the features that are not used.
+
+    A feature counts as used while it has pending work, even if it has been turned off.
+    """
+    # A system that is down during its maintenance window is not an outage.
+    down = [side for side in BOTH if not is_reachable(app, side) and not app.context.in_maintenance(side)]
+    has_registry = "remd" in app.config.systems.gosuslugi.channels.values()
+
+    def query(tx: Transaction) -> Conditions:
+        disruptions = [
+            Disruption(
+                what="outage",
+                system=side.value,
+                since=incidents.outage_start(tx, side.value),
+                queued=activity.queued(tx, side.value),
+            )
+            for side in down
+        ]
+        disruptions += [
+            Disruption(what="brake", kind=brake.kind, code=brake.code, since=brake.opened_at)
+            for brake in brakes.standing(tx)
+        ]
+        disruptions += [
+            Disruption(
+                what="pause",
+                system=pause.of if pause.of in BOTH else "",
+                kind="" if pause.of in BOTH else pause.of,
+                until=pause.until,
+                by=pause.by,
+                reason=pause.reason,
+            )
+            for pause in pause_store.standing(tx).values()
+        ]
+        unused = set[str]()
+        if not (has_registry or documents.count_unsigned(tx)):
+            unused |= {"/documents", "/signing"}
+        in_trial = any(stage not in _STAGES_WITHOUT_DOUBLE_ENTRY for stage, *_ in stages.stages(tx).values())
+        if not (in_trial or comparisons.count(tx, review.OPEN_VERDICTS)):
+            unused.add("/entries")
+        return Conditions(disruptions, frozenset(unused), len(app.context.mappings))
+
+    return await app.database.read(query)
+
+
+async def save_activity(app: App, *, samples_backlog: bool) -> None:
+    """Store the failed requests of this process since the last call, and optionally the current backlog."""
+    backlog = await app.database.read(activity.backlog) if samples_backlog else {}
+    errors = app.pulse.take_errors()
+    if errors or backlog:
+        now = app.context.clock.now()
+        await app.database.write(partial(activity.add, at=now, errors=errors, backlogs=backlog))
+
+
+async def end_outage_from_last_run(app: App, side: Side) -> bool:
+    """Close an outage that ended while medmost was not running, which no event would close.
+
+    Return False if the system has not responded yet, in which case the caller should try again later.
+    """
+    if not (is_reachable(app, side) and app.systems[side].health().last_ok):
+        return False
+    if await app.database.read(lambda tx: incidents.outage_start(tx, side.value)) is not None:
+        now = app.context.clock.now()
+        await app.database.write(lambda tx: incidents.record_event(tx, now, "reachable", side.value, "", ""))
+    return True

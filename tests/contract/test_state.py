@@ -707,9 +707,16 @@ async def test_pairs_without_body_are_found_by_state(state: Database) -> None:
 
     await state.write(fill)
     assert await state.read(pairs.ids_unread) == [1, 3]
-    if isinstance(state, SqliteDatabase):
-        plan = await state.read(partial(plans, work=pairs.ids_unread))
-        assert "SCAN" not in plan, plan
+    assert not await state.write(links.mark_read)
+    await state.write(lambda tx: tx.execute("UPDATE pair SET state = 'level' WHERE id = 3"))
+    assert [await state.write(links.mark_read) for _ in range(2)] == [True, False]
+
+    def save_link(tx: Transaction) -> None:
+        tx.execute("UPDATE pair SET state = 'no_consent' WHERE id = 3")
+        links.save(tx, CIPHER, links.list_all(tx, CIPHER))
+
+    await state.write(save_link)  # for example, a suspension has ended
+    assert await state.read(pairs.ids_unread) == [1, 3]
 
 
 class Noting:

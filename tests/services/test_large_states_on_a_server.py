@@ -89,7 +89,7 @@ async def test_cost_per_record_is_independent_of_database_size(
                 stop_vacuuming(connection)
                 refs = await known_policies(app)
                 copy_pairs(connection, copies)
-                await app.database.write(counts.compact)  # normally runs every minute
+                await app.database.write(lambda tx: tx.execute(counts.COMPACT))  # normally periodic
                 rows = RowCounter(connection, app.database)
                 costs.append(await cost_of_passes(app, refs, rows.measure))
     small, large = costs

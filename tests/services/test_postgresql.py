@@ -258,12 +258,26 @@ async def test_concurrent_compaction_preserves_counts(
     async def insert_and_compact(database: PostgresqlDatabase) -> None:
         for _ in range(10):
             await database.write(new_pair)
-            await database.write(state_counts.compact)
+            await database.write(lambda tx: tx.execute(state_counts.COMPACT))
 
     await asyncio.gather(*(insert_and_compact(database) for database in two))
     assert await two[0].read(lambda tx: state_counts.by_kind(tx, "pair")) == {"policy": {"level": 20}}
     remaining = await two[0].read(lambda tx: tx.execute("SELECT COUNT(*) FROM tally_change").fetchone()[0])
     assert remaining <= 2
+
+
+async def test_command_leaves_compact_and_exact_counts(url: str) -> None:
+    database = await PostgresqlDatabase(url).open()
+    ids = [await database.write(new_pair) for _ in range(5)]
+    await database.write(lambda tx: deliveries.save(tx, [due(id_) for id_ in ids]))
+    await database.write(lambda tx: tx.execute("UPDATE delivery SET state = 'dead' WHERE pair = ?", ids[:1]))
+    await database.write(lambda tx: deliveries.save(tx, [due(id_) for id_ in ids[1:3]]))
+    await database.write(lambda tx: deliveries.remove(tx, [(ids[4], "emias")]))
+    pending = await database.read(deliveries.pending)
+    assert {state: number for state, number in pending.items() if number} == {"due": 3, "dead": 1}
+    await database.close()
+    with psycopg.connect(url) as connection:
+        assert connection.execute("SELECT COUNT(*) FROM tally_change").fetchone() == (3,)
 
 
 async def test_journal_chains_of_two_writers_are_valid(

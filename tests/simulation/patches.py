@@ -255,7 +255,7 @@ MISTAKES: tuple[Mistake, ...] = (
             "    for row in rows:\n        before, values",
             "    for row in rows[: max(1, len(rows) - 1)]:\n        before, values"),
     Mistake("store", "the journal's chain is cut", "store/history/journal.py",
-            "text.decode(), chain(previous, text)),\n", "text.decode(), chain(START, text)),\n"),
+            "text.decode(), chain(previous, text),", "text.decode(), chain(START, text),"),
     Mistake("store", "rows in flight are given up at a start", "store/records/deliveries.py",
             "UPDATE delivery SET state = 'due', lease_until = NULL, attempts = attempts - 1 \"\n        \"WHERE state = 'in_flight'",
             "DELETE FROM delivery WHERE state = 'in_flight'"),

@@ -22,6 +22,22 @@ from medmost.store.transaction import Transaction
 
 T = TypeVar("T")
 Work = Callable[[Transaction], T]
+MAX_PAUSE_SECONDS = 30.0
+
+
+async def timed_read(database: Database, work: Work[T], min_pause_seconds: float) -> tuple[T, float]:
+    """Run a read that is repeated in a loop, and return its result and the pause before the next one.
+
+    The pause grows with the duration of the read, so that counting a large backlog takes at most 5% of the
+    time.
+    """
+    loop = asyncio.get_running_loop()
+
+    def timed(tx: Transaction) -> tuple[T, float]:
+        started = loop.time()
+        return work(tx), max(min_pause_seconds, min(19 * (loop.time() - started), MAX_PAUSE_SECONDS))
+
+    return await database.read(timed)
 
 
 class Keys(Protocol):

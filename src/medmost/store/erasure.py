@@ -19,7 +19,8 @@ from medmost.domain.identity import person_of
 from medmost.domain.record import BOTH, Fields
 from medmost.store import key_ring, settings
 from medmost.store.controls import bulk_proposals
-from medmost.store.records import pairs
+from medmost.store.records import erased_records, pairs
+from medmost.store.records.erased_records import RecordId
 from medmost.store.transaction import Transaction, lock_exclusive, query_in
 
 PATIENT_KEYS_SINCE = "people.since"
@@ -75,9 +76,11 @@ def erase(
     Each process removes the keys from the key file in its next unit of work (see `store.key_ring.follow`).
     Return the marks that keep the patient out.
     """
+    lock_exclusive(tx)
     patients = frozenset(patients)
     indexes = [*patients, *_holder_indexes(tx, cipher, patients)]
     add_erasure_markers(tx, cipher, indexes)
+    _list_records(tx, cipher, patients)
     bulk_proposals.delete_free_text(tx, cipher, patients)
     delete_rows(tx, patients)
     key_paths = []
@@ -92,10 +95,23 @@ def erase(
     return sorted({cipher.erasure_marker(index) for index in indexes})
 
 
+def _list_records(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> None:
+    """Store the encrypted IDs of the patient's records, so that a new link can read them again."""
+    query = (
+        "SELECT alias.kind, alias.side, alias.ref FROM pair JOIN alias ON alias.pair = pair.id "
+        "WHERE pair.patient_index = ?"
+    )
+    for patient in sorted(patients):
+        records = [RecordId(*row) for row in tx.execute(query, (patient,))]
+        erased_records.add(tx, cipher, patient, records)
+        if not cipher.was_erased(patient):  # otherwise, earlier records may have been skipped unlisted
+            erased_records.mark_complete(tx, cipher, patient)
+
+
 def add_erasure_markers(tx: Transaction, cipher: Cipher, indexes: Iterable[bytes]) -> None:
     """Store erasure markers so that records with these identifiers are no longer ingested.
 
-    Only the markers are retained. They cannot be traced back to an identifier without the database key
+    The markers cannot be traced back to an identifier without the database key
     (rule: erased-stays-out).
     """
     markers = sorted({cipher.erasure_marker(index) for index in indexes})

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from medmost.crypto.cipher import Cipher
+from medmost.store import settings
 from medmost.store.history import journal
 from medmost.store.sizes import sizes
 from medmost.store.transaction import Transaction
@@ -21,6 +22,7 @@ PAGE = 1000
 DAY = 86400.0
 DENSE_DAYS = 7.0
 """The number of days for which all per-minute checkpoints are retained. Older ones are thinned to hourly."""
+THINNED_UNTIL: Final = "checkpoints.thinned_until"
 
 
 def purge_journal(tx: Transaction, cipher: Cipher, before: float) -> int:
@@ -30,6 +32,9 @@ def purge_journal(tx: Transaction, cipher: Cipher, before: float) -> int:
     """
     deleted = 0
     for writer, (pruned_seq, _) in journal.chain_starts(tx, cipher).items():
+        oldest = tx.execute("SELECT at FROM journal WHERE writer = ? AND seq = ?", (writer, pruned_seq + 1))
+        if (oldest.fetchone() or (before,))[0] >= before:
+            continue
         last_seq = tx.execute("SELECT MAX(seq) FROM journal WHERE writer = ?", (writer,)).fetchone()[0] or 0
         query = (
             "SELECT seq, entry, hash FROM journal WHERE writer = ? AND seq > ? AND seq <= ? AND at "
@@ -42,10 +47,15 @@ def purge_journal(tx: Transaction, cipher: Cipher, before: float) -> int:
         rows = [row for expected_seq, row in enumerate(rows, pruned_seq + 1) if row[0] == expected_seq]
         if not rows:
             continue
-        pair_rows = [
-            (int(pair), writer, seq) for seq, entry, _ in rows for pair in json.loads(entry).get("pairs", ())
-        ]
-        tx.executemany("DELETE FROM journal_pair WHERE pair = ? AND writer = ? AND seq = ?", pair_rows)
+        entries = [(seq, json.loads(entry)) for seq, entry, _ in rows]
+        tx.executemany(
+            "DELETE FROM journal_pair WHERE pair = ? AND writer = ? AND seq = ?",
+            [(int(pair), writer, seq) for seq, entry in entries for pair in entry.get("pairs", ())],
+        )
+        tx.executemany(
+            "DELETE FROM journal_way WHERE way = ? AND writer = ? AND seq = ?",
+            [(way, writer, seq) for seq, entry in entries for way in journal.correlation_ids(entry)],
+        )
         tx.execute("DELETE FROM journal WHERE writer = ? AND seq <= ?", (writer, rows[-1][0]))
         journal.set_chain_start(tx, cipher, writer, rows[-1][0], rows[-1][2])
         deleted += len(rows)
@@ -54,11 +64,16 @@ def purge_journal(tx: Transaction, cipher: Cipher, before: float) -> int:
 
 def purge_checkpoints(tx: Transaction, now: float, before: float) -> int:
     """Delete checkpoints older than `before`, and thin those older than `DENSE_DAYS` to one per hour."""
-    dense_since = now - DENSE_DAYS * 86400
-    hourly = "SELECT MIN(at) FROM checkpoint WHERE at < ? GROUP BY CAST(at / 3600 AS BIGINT)"
-    query = f"DELETE FROM checkpoint WHERE at < ? OR (at < ? AND at NOT IN ({hourly}))"  # noqa: S608  # built from constants
+    dense_since = now - DENSE_DAYS * DAY
+    thinned_until = float(settings.setting(tx, THINNED_UNTIL) or 0.0)
+    hourly = "SELECT MIN(at) FROM checkpoint WHERE at >= ? AND at < ? GROUP BY CAST(at / 3600 AS BIGINT)"
+    thin = f"DELETE FROM checkpoint WHERE at >= ? AND at < ? AND at NOT IN ({hourly})"  # noqa: S608  # built from constants
     tx.execute("DELETE FROM signed_checkpoint WHERE at < ?", (before,))
-    return tx.execute(query, (before, dense_since, dense_since)).rowcount
+    expired = tx.execute("DELETE FROM checkpoint WHERE at < ?", (before,)).rowcount
+    # The subquery starts an hour earlier, so that it finds the retained checkpoint of a partly thinned hour.
+    thinned = tx.execute(thin, (thinned_until, dense_since, thinned_until - 3600, dense_since)).rowcount
+    settings.set_setting(tx, THINNED_UNTIL, str(dense_since))
+    return expired + thinned
 
 
 class DataClass(NamedTuple):
@@ -83,9 +98,7 @@ JOURNAL: Final = DataClass("journal", "journal", "at < ?", "journal")
 EXPIRED: Final = DataClass("ended_records", "pair", "expires_at IS NOT NULL AND expires_at < ?")
 """Pairs that store their own expiration time."""
 SIMPLE: Final = (
-    DataClass(
-        "decided_conflicts", "conflict", "state != 'open' AND COALESCE(decided_at, opened_at) < ?", "decided"
-    ),
+    DataClass("decided_conflicts", "conflict", "state != 'open' AND decided_at < ?", "decided"),
     DataClass("ended_proposals", "bulk", "state != 'proposed' AND decided_at < ?", "proposals"),
     DataClass("judged_values", "comparison", "body IS NOT NULL AND judged_at < ?", "judged", emptied="body"),
     DataClass("webhook_ids", "inbox", "at < ?", days=31),
@@ -118,9 +131,10 @@ class RetentionStatus(msgspec.Struct, frozen=True):
 
 
 def purge(tx: Transaction, one: DataClass, before: float) -> int:
-    """Delete or clear the expired rows of a category in `SIMPLE`, and return their number."""
+    """Delete or clear up to `PAGE` expired rows of a category in `SIMPLE`, and return their number."""
     statement = f"UPDATE {one.table} SET {one.emptied} = NULL" if one.emptied else f"DELETE FROM {one.table}"  # noqa: S608  # built from constants
-    return tx.execute(f"{statement} WHERE {one.over}", (before,)).rowcount
+    expired = f"SELECT rowid FROM {one.table} WHERE {one.over} LIMIT {PAGE}"  # noqa: S608  # built from constants
+    return tx.execute(f"{statement} WHERE rowid IN ({expired})", (before,)).rowcount
 
 
 def review(tx: Transaction, days: Mapping[str, int], now: float) -> list[RetentionStatus]:

@@ -45,12 +45,38 @@ def tx(empty: Path) -> Iterator[sqlite3.Connection]:
         yield memory
 
 
+def append_as_earlier_release(tx: sqlite3.Connection, at: float, entry: dict[str, str]) -> None:
+    """Append an entry without the indexed columns."""
+    seq, previous = journal.defer_head(tx, "main")() or (0, START)
+    text = rfc8785.dumps({"seq": seq + 1, "at": at, "writer": "main", **entry})
+    query = "INSERT INTO journal (writer, seq, at, entry, hash) VALUES ('main',?,?,?,?)"
+    tx.execute(query, (seq + 1, at, text.decode(), chain(previous, text)))
+
+
+def test_filters_find_entries_of_both_releases_in_order(tx: sqlite3.Connection) -> None:
+    wanted = {"act": "link.add", "actor": "operator", "correlation": "0a"}
+    for at in (2001.0, 2004.0):
+        append_as_earlier_release(tx, at, wanted)
+        append_as_earlier_release(tx, at + 0.5, {"act": "other", "actor": "medmost", "correlation": "0b"})
+        journal.append(tx, "main", at + 1, wanted, [])
+        journal.append(tx, "main", at + 1.5, {"act": "other", "actor": "medmost", "correlation": "0b"}, [])
+    for filters in ({"act": "link.add"}, {"actor": "operator"}, {"way": "0a"}, {"by_people": True}):
+        for limit in (2, 3, 9):
+            found = [json.loads(entry)["at"] for entry in journal.newest(tx, limit=limit, **filters)]
+            assert found == [2005, 2004, 2002, 2001][:limit], filters
+    journal.append(tx, "main", 2010.0, {"act": "claim", "ways": {"1": "0c", "2": "0d"}}, [1, 2])
+    assert len(journal.newest(tx, way="0d")) == 1
+    journal.append(tx, "main", 2011.0, {"act": "last"}, [])
+    retention.purge_journal(tx, CIPHER, 3000.0)
+    assert tx.execute("SELECT COUNT(*) FROM journal_way").fetchone() == (0,)
+
+
 def test_journal_of_earlier_release_verifies_after_key_rotation(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
     older_state(path)
     with closing(sqlite3.connect(path)) as before, before:
         for number in range(3):
-            journal.append(before, "main", 1000.0 + number, {"act": "test"}, [number])
+            append_as_earlier_release(before, 1000.0 + number, {"act": "test"})
         journal.checkpoint(before, CIPHER, 1003.0)
     upgrade.upgrade(path)
     with closing(sqlite3.connect(path)) as after:
@@ -118,7 +144,10 @@ def test_deleted_entry_is_detected(tx: sqlite3.Connection, seq: int, forged: boo
 def test_inserted_entry_is_detected(tx: sqlite3.Connection) -> None:
     for later in range(6, 2, -1):
         tx.execute("UPDATE journal SET seq = ? WHERE writer = 'main' AND seq = ?", (later + 1, later))
-    tx.execute("INSERT INTO journal VALUES ('main', 3, 1002.5, '{\"act\":\"never\"}', X'00')")
+    tx.execute(
+        "INSERT INTO journal (writer, seq, at, entry, hash) "
+        "VALUES ('main', 3, 1002.5, '{\"act\":\"never\"}', X'00')"
+    )
     _rechain(tx, "main")
     assert journal.verify(tx, CIPHER)
 

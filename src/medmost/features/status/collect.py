@@ -62,15 +62,17 @@ def kinds_status(
             brake=brake,
             paused=paused,
             read_again=kind in stages.read_again,
-            named=_refs_by_state(tx, kind),
+            named=_refs_by_state(tx, kind, by_state),
             stale=[],
         )
     return statuses
 
 
-def _refs_by_state(tx: Transaction, kind: str) -> dict[str, list[dict[str, str | None]]]:
+def _refs_by_state(
+    tx: Transaction, kind: str, counts: Mapping[str, int]
+) -> dict[str, list[dict[str, str | None]]]:
     refs: dict[str, list[dict[str, str | None]]] = {}
-    for state in LISTED_STATES:
+    for state in filter(counts.get, LISTED_STATES):
         query = "SELECT g_ref, e_ref FROM pair WHERE kind = ? AND state = ? ORDER BY id LIMIT ?"
         rows = tx.execute(query, (kind, state, MAX_LISTED_RECORDS)).fetchall()
         if rows:

@@ -12,6 +12,7 @@ from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.status.collect import current_status
 from medmost.features.status.schemas import ShowStatus, Status, Synced, SyncNow
 from medmost.operations.progress import Progress
+from medmost.store.database import timed_read
 from medmost.store.records import deliveries
 from medmost.sync.inbound.poll import PollResult
 
@@ -54,11 +55,11 @@ async def deliver_all(
     async def report_progress() -> None:
         peak = 0
         while True:
-            pending = await app.database.read(deliveries.pending)
+            pending, pause_seconds = await timed_read(app.database, deliveries.pending, 0.5)
             remaining = sum(pending.values()) - pending["dead"]
             peak = max(peak, remaining)
             progress("deliveries", peak - remaining, peak)
-            await asyncio.sleep(0.5)
+            await asyncio.sleep(pause_seconds)
 
     reporter = asyncio.create_task(report_progress())
     try:

@@ -50,6 +50,7 @@ from medmost.store.backends.postgresql_sql import Statements
 from medmost.store.backends.sqlite_errors import by_its_own_means
 from medmost.store.database import Database, Keys, T, Work
 from medmost.store.key_ring import VERSION_QUERY
+from medmost.store.records import counts
 from medmost.store.recovery_files import Erasure, Withdrawal
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
@@ -66,6 +67,8 @@ RECONNECT_TIMEOUT_SECONDS = 30.0
 """The number of seconds to wait for an unavailable server, for example during a restart."""
 STANDBY_TIMEOUT_SECONDS = 10.0
 """How long a withdrawal or erasure waits for asynchronous standbys."""
+COMPACT_SECONDS = 5.0
+"""The interval at which a process that writes compacts the counts, so that reading them stays cheap."""
 log = structlog.get_logger()
 _MET = (errors.SerializationFailure, errors.DeadlockDetected, errors.LockNotAvailable, errors.UniqueViolation)
 _chance = SystemRandom().random
@@ -107,6 +110,7 @@ class PostgresqlDatabase(Database):
         self._clock = ServerClock()
         self._position: rollback.Position | None = None  # of this process's last commit
         self._rolled_back = False
+        self._uncompacted_since: float | None = None  # monotonic time of the first write since a compaction
 
     def use_password(self, password: str | None) -> None:
         """Use `password` for new connections. Open connections are not affected."""
@@ -282,7 +286,18 @@ class PostgresqlDatabase(Database):
         if position is not None and self.recovery_files is not None:
             self._position = position
             self.recovery_files.save_position(position)
+        if statements.wrote:
+            self._uncompacted_since = self._uncompacted_since or time.monotonic()
+            self._compact_counts(after_seconds=COMPACT_SECONDS)
         return result
+
+    def _compact_counts(self, after_seconds: float = 0.0) -> None:
+        """Compact the counts if a write is at least this old. Commands run without any housekeeping."""
+        since = self._uncompacted_since
+        if since is not None and time.monotonic() - since >= after_seconds and not self._writing.lost():
+            self._uncompacted_since = None
+            with suppress(psycopg.Error):  # the counts remain correct, and the next write tries again
+                self._writing.connection().execute(counts.COMPACT)
 
     def _commit(self, connection: psycopg.Connection) -> None:
         connection.execute("COMMIT")
@@ -367,6 +382,7 @@ class PostgresqlDatabase(Database):
             return
         self._closing.set()
         loop = asyncio.get_running_loop()
+        await loop.run_in_executor(self._writer_thread, self._compact_counts)
         for thread, server in ((self._reader_thread, self._reading), (self._writer_thread, self._writing)):
             await loop.run_in_executor(thread, server.close)
             thread.shutdown(wait=True)

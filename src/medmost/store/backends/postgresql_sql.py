@@ -62,7 +62,7 @@ def _gathered(values: Sequence[Any], groups: tuple[tuple[int, int], ...]) -> lis
 
 
 _MANY = re.compile(r"INSERT INTO (\w+) \(([^)]+)\) VALUES \([?,\s]+\)(.*)", re.DOTALL)
-IN_SETS = frozenset(("pair", "delivery", "alias", "books", "journal_pair", "known_snils"))
+IN_SETS = frozenset(("pair", "delivery", "alias", "books", "journal_pair", "journal_way", "known_snils"))
 """Tables that support bulk inserts. A batch must not contain the same row twice."""
 AT_ONCE = 250
 """The number of rows per statement. The server writes one batch while the next is being encoded."""

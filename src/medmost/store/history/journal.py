@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 import orjson
@@ -25,7 +25,7 @@ from medmost.store.history.journal_chain import (
     format_utc_time,
 )
 from medmost.store.rows import put
-from medmost.store.transaction import Deferred, Transaction
+from medmost.store.transaction import Deferred, Rows, Transaction
 
 CHAIN_START_PREFIX = "journal.cut."
 LATEST = 1e18  # later than any entry
@@ -69,13 +69,22 @@ def append(
     seq, previous = (head[0] + 1, head[1]) if head else (1, START)
     text = _canonical({"seq": seq, "at": round(at, 3), "writer": writer, **entry})
     tx.execute(
-        "INSERT INTO journal (writer, seq, at, entry, hash) VALUES (?,?,?,?,?)",
-        (writer, seq, at, text.decode(), chain(previous, text)),
+        "INSERT INTO journal (writer, seq, at, entry, hash, act, actor) VALUES (?,?,?,?,?,?,?)",
+        (writer, seq, at, text.decode(), chain(previous, text), entry.get("act", ""), entry.get("actor")),
+    )
+    tx.executemany(
+        "INSERT INTO journal_way (way, writer, seq) VALUES (?,?,?) ON CONFLICT DO NOTHING",
+        [(way, writer, seq) for way in correlation_ids(entry)],
     )
     tx.executemany(
         "INSERT INTO journal_pair (pair, writer, seq) VALUES (?,?,?) ON CONFLICT DO NOTHING",
         [(pair, writer, seq) for pair in pairs],
     )
+
+
+def correlation_ids(entry: dict[str, Any]) -> list[str]:
+    """Return the distinct correlation IDs in an entry."""
+    return sorted({entry.get("correlation", ""), *entry.get("ways", {}).values()} - {""})
 
 
 class JournalPosition(NamedTuple):
@@ -247,26 +256,68 @@ def newest(
         before: Return only entries that are older than this time.
         by_people: Return only actions that users performed.
     """
-    conditions: list[str] = ["at < ?", "at >= ?"]
-    params: list[float | str] = [before if before is not None else LATEST, since]
+    filters = [
+        _Filter(f"{column} = ?", (value,), "entry LIKE ? ESCAPE '!'", (_pattern(f'"{column}":', value),))
+        for column, value in (("act", act), ("actor", actor))
+        if value
+    ]
+    if way:
+        listed = "(writer, seq) IN (SELECT writer, seq FROM journal_way WHERE way = ?)"
+        filters.append(_Filter(listed, (way,), "entry LIKE ? ESCAPE '!'", (_pattern("", way),)))
     if by_people:
-        conditions.append("entry LIKE ? AND entry NOT LIKE ?")
-        params += ['%"actor":%', f'%"actor":"{SYSTEM_ACTOR}"%']
-    for name, value in (('"act":', act), ('"actor":', actor), ("", way)):
-        if value:
-            # canonical JSON has only one encoding of each member
-            conditions.append("entry LIKE ? ESCAPE '!'")
-            params.append(
-                "%" + re.sub(r"([!%_])", r"!\1", name + json.dumps(value, ensure_ascii=False)) + "%"
-            )
-    query = f"SELECT entry FROM journal WHERE {' AND '.join(conditions)} ORDER BY at DESC LIMIT ?"  # noqa: S608  # built from constants
-    return [row[0] for row in tx.execute(query, (*params, limit))]
+        automatic = _pattern('"actor":', SYSTEM_ACTOR)
+        filters += [_HAS_ACTOR, _Filter("actor != ?", (SYSTEM_ACTOR,), "entry NOT LIKE ?", (automatic,))]
+    return _matching(tx, filters, since, before if before is not None else LATEST, limit)
 
 
 def with_actor(tx: Transaction, since: float, limit: int) -> list[str]:
     """Return the entries written at or after `since` that have an actor, newest first."""
-    query = "SELECT entry FROM journal WHERE at >= ? AND entry LIKE ? ORDER BY at DESC LIMIT ?"
-    return [row[0] for row in tx.execute(query, (since, '%"actor":%', limit))]
+    return _matching(tx, [_HAS_ACTOR], since, LATEST, limit)
+
+
+class _Filter(NamedTuple):
+    """A condition on the indexed columns, and the same condition on the text of an entry."""
+
+    indexed: str
+    indexed_values: tuple[str, ...]
+    textual: str
+    textual_values: tuple[str, ...]
+
+
+_HAS_ACTOR = _Filter("actor IS NOT NULL", (), "entry LIKE ?", ('%"actor":%',))
+
+
+def _pattern(member: str, value: str) -> str:
+    """Return a LIKE pattern for a JSON member. Canonical JSON has only one encoding of each member."""
+    return "%" + re.sub(r"([!%_])", r"!\1", member + json.dumps(value, ensure_ascii=False)) + "%"
+
+
+def _matching(
+    tx: Transaction, filters: Sequence[_Filter], since: float, before: float, limit: int
+) -> list[str]:
+    """Return the newest entries that match all filters.
+
+    The entries of earlier releases have no indexed columns, so their text is searched. Their number does not
+    grow after an upgrade.
+    """
+
+    def select(conditions: Sequence[str], values: Sequence[str]) -> Rows:
+        where = " AND ".join(["at >= ?", "at < ?", *conditions])
+        query = f"SELECT at, entry FROM journal WHERE {where} ORDER BY at DESC LIMIT ?"  # noqa: S608  # built from constants
+        return tx.execute(query, (since, before, *values, limit))
+
+    rows = select(
+        [filter_.indexed for filter_ in filters],
+        [value for filter_ in filters for value in filter_.indexed_values],
+    ).fetchall()
+    if filters:
+        if rows and len(rows) == limit:
+            since = rows[-1][0]
+        rows += select(
+            ["act = ''", *(filter_.textual for filter_ in filters)],
+            [value for filter_ in filters for value in filter_.textual_values],
+        ).fetchall()
+    return [entry for _, entry in sorted(dict.fromkeys(rows), key=lambda row: -row[0])[:limit]]
 
 
 def pair_version(tx: Transaction, pair: int) -> str:

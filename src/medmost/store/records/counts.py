@@ -1,8 +1,8 @@
 """Precomputed counts of pairs and conflicts by kind and state.
 
 Triggers maintain the counts in `tally`. On SQLite, `change_pairs` does this for saved pairs instead, because
-a trigger costs almost as much as inserting a row. Deliveries are counted on demand in
-`store.records.deliveries`.
+a trigger costs almost as much as inserting a row. For deliveries, see
+`store.records.deliveries.pending`.
 """
 
 from __future__ import annotations
@@ -47,9 +47,9 @@ def change_pairs(tx: Transaction, changes: Counter[tuple[str, object]]) -> None:
     )
 
 
-def compact(tx: Transaction) -> None:
-    """Aggregate the +1 and -1 rows that PostgreSQL appends for each state change."""
-    tx.execute(
-        "WITH gone AS (DELETE FROM tally_change RETURNING what, kind, state, number) "
-        "INSERT INTO tally_change SELECT what, kind, state, SUM(number) FROM gone GROUP BY what, kind, state"
-    )
+COMPACT = (
+    "WITH gone AS (DELETE FROM tally_change WHERE ctid = ANY(ARRAY(SELECT ctid FROM tally_change "
+    "FOR UPDATE SKIP LOCKED)) RETURNING what, kind, state, number) "
+    "INSERT INTO tally_change SELECT what, kind, state, SUM(number) FROM gone GROUP BY what, kind, state"
+)
+"""Aggregates the rows that PostgreSQL appends for each state change. It never waits for a lock."""

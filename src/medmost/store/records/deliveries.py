@@ -13,7 +13,7 @@ import msgspec
 from medmost.domain.states import DeliveryState
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.filters import NO_FILTER, RecordFilter
-from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, Transaction, query_in
+from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, SharedTransaction, Transaction, query_in
 
 MAX_WAIT_SECONDS = 7200.0
 """Upper bound for any wait, in seconds. Retry-After is capped at one hour.
@@ -259,9 +259,14 @@ _COUNT_NOT_DUE = " UNION ALL ".join(
 def pending(tx: Transaction) -> dict[str, int]:
     """Return the number of deliveries in each state.
 
-    Due deliveries make up nearly all of a large backlog, so their count is derived from the total. SQLite
-    counts an entire table several times faster than the rows in one state.
+    PostgreSQL maintains the counts. On SQLite, the number of due deliveries is derived from the total,
+    because they make up nearly all of a large backlog and counting an entire table is several times faster.
     """
+    if isinstance(tx, SharedTransaction):
+        query = (
+            "SELECT state, CAST(SUM(number) AS BIGINT) FROM tally_change WHERE what = 'outbox' GROUP BY state"
+        )
+        return {state.value: 0 for state in DeliveryState} | dict(tx.execute(query).fetchall())
     counts = dict(tx.execute(_COUNT_NOT_DUE).fetchall())
     total = tx.execute("SELECT COUNT(*) FROM delivery").fetchone()[0]
     return {DeliveryState.DUE.value: total - sum(counts.values()), **counts}

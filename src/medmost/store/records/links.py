@@ -11,8 +11,9 @@ import orjson
 from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import Suspension
 from medmost.domain.identity import Person
-from medmost.store.records import cursors
+from medmost.store.records import cursors, erased_records
 from medmost.store.records import patients as patient_store
+from medmost.store.records.pairs import AWAITS_READ, UNREAD_LINKS
 from medmost.store.rows import insert_returning_id
 from medmost.store.transaction import Deferred, Transaction, lock_exclusive, query_in
 
@@ -136,7 +137,9 @@ def add(
         return None
     body = {"account": account, "policy_number": policy_number, "consent": consent, "holder": holder}
     if cipher.was_erased(policy):  # the patient's records have been skipped since the erasure
-        cursors.rewind_all(tx)
+        erased_records.request_reads(tx, cipher, policy)
+        if erased_records.mark_complete(tx, cipher, policy):  # an earlier release did not list the records
+            cursors.rewind_all(tx)
     return insert_returning_id(
         tx,
         "link",
@@ -378,7 +381,7 @@ def save(tx: Transaction, cipher: Cipher, changed: Sequence[Link]) -> None:
         body = _encrypt_body(cipher, policy, {name: getattr(link, name) for name in in_body})
         tx.execute(
             "UPDATE link SET state = 'active', policy_index = ?, body = ?, policy_pair = ?, suspension = ?, "
-            "age_limited = ? WHERE id = ?",
+            "age_limited = ?, unread = 1 WHERE id = ?",
             (policy, body, link.policy_pair, str(link.suspension or ""), int(link.age_limited), link.id),
         )
 
@@ -389,6 +392,19 @@ def ids_of_policies(tx: Transaction, pairs: Iterable[int], patients: Iterable[by
     by_pair = query_in(tx, query.format("policy_pair"), (), sorted(set(pairs)))
     by_number = query_in(tx, query.format("policy_index"), (), sorted(set(patients)))
     return {id_ for id_, state in (*by_pair, *by_number) if state == "active"}
+
+
+def mark_read(tx: Transaction) -> bool:
+    """Clear the unread mark of a batch of links that need no more reads. Return False if there were none.
+
+    Creating or saving a link sets the mark, so `pairs.ids_unread` never has to check the other links.
+    """
+    query = (
+        f"SELECT id FROM ({UNREAD_LINKS}) AS link WHERE NOT EXISTS (SELECT 1 FROM pair WHERE {AWAITS_READ})"  # noqa: S608  # interpolates only constants
+    )
+    ids = [row[0] for row in tx.execute(query)]
+    query_in(tx, "UPDATE link SET unread = 0 WHERE id IN (?…)", (), sorted(ids))
+    return bool(ids)
 
 
 def ids_unreviewed(tx: Transaction, limit: int) -> list[int]:

@@ -25,6 +25,13 @@ READ_BATCH_SIZE = 250
 """Number of rows to read per query."""
 ID_FLOOR = "pair_id_floor"
 OPEN = tuple(state for state in PairState if state != PairState.CLOSED)
+UNREAD_LINKS = "SELECT id, policy_index, state, suspension FROM link WHERE unread = 1 ORDER BY id LIMIT 1000"
+"""The next batch of links whose patients may have unread records."""
+AWAITS_READ = (
+    "pair.patient_index = link.policy_index AND pair.state || '' = 'no_consent' "
+    "AND link.state = 'active' AND link.suspension = ''"
+)
+"""The condition for a pair whose body may be read because of `link`, but has not been read yet."""
 
 
 class Decisions(msgspec.Struct):
@@ -301,16 +308,14 @@ def ids_of_policies(tx: Transaction, after: int, limit: int, *, linked: bool) ->
 def ids_unread(tx: Transaction, limit: int = 500) -> list[int]:
     """Return the IDs of pairs with a body that may be stored but has not been fetched.
 
-    The kinds are taken from `tally`, because the index on pairs requires both a kind and a state.
+    Pairs without consent are found through the links that are marked as unread (`links.mark_read`).
     """
-    from_clause = "FROM tally CROSS JOIN pair WHERE tally.what = 'pair' AND pair.kind = tally.kind"
     query = (
-        f"SELECT pair.id {from_clause} AND tally.state = 'behind' AND pair.state = 'behind' "  # noqa: S608  # interpolates only constants
-        f"AND pair.behind = '' UNION SELECT pair.id {from_clause} AND tally.state = 'no_consent' AND "
-        "pair.state = 'no_consent' AND EXISTS (SELECT 1 FROM link WHERE link.state = 'active' AND "
-        "link.suspension = '' AND link.policy_index = pair.patient_index) ORDER BY 1 LIMIT ?"
+        "SELECT id FROM (SELECT id FROM pair WHERE state = 'behind' AND behind = '' ORDER BY id LIMIT ?) "  # noqa: S608  # interpolates only constants
+        f"AS due UNION SELECT pair.id FROM ({UNREAD_LINKS}) AS link CROSS JOIN pair WHERE {AWAITS_READ} "
+        "ORDER BY 1 LIMIT ?"
     )
-    return [row[0] for row in tx.execute(query, (limit,))]
+    return [row[0] for row in tx.execute(query, (limit, limit))]
 
 
 def still_open(tx: Transaction, id_: int) -> int | None:
@@ -515,5 +520,5 @@ def delete(tx: Transaction, ids: Iterable[int]) -> None:
 
 
 def expired(tx: Transaction, now: float, limit: int = 1000) -> list[int]:
-    query = "SELECT id FROM pair WHERE expires_at IS NOT NULL AND expires_at < ? ORDER BY id LIMIT ?"
+    query = "SELECT id FROM pair WHERE expires_at IS NOT NULL AND expires_at < ? ORDER BY expires_at LIMIT ?"
     return [row[0] for row in tx.execute(query, (now, limit))]

@@ -38,5 +38,6 @@ document = Table(
     Index("document_uid", "uid", unique=True),
     Index("document_pair", "pair"),
     Index("document_state", "state"),
+    Index("document_changed", "state", "changed_at"),
     Index("document_doctor", "state", "doctor_index"),
 )

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from sqlalchemy import BigInteger, Column, Float, Index, LargeBinary, PrimaryKeyConstraint, String, Table
 
-from medmost.store.schema.columns import INT64, metadata
+from medmost.store.schema.columns import INT64, metadata, where
 
 books = Table(
     "books",
@@ -29,8 +29,23 @@ journal = Table(
     # Canonical JSON (RFC 8785) with pair IDs, actions and actors, but no field values.
     Column("entry", String, nullable=False),
     Column("hash", LargeBinary, nullable=False),  # SHA-256 of the previous hash and the entry
+    # Copies of two members of the entry, for filters. `act` is empty if an earlier release wrote the entry.
+    Column("act", String, nullable=False, server_default=""),
+    Column("actor", String),
     PrimaryKeyConstraint("writer", "seq"),
     Index("journal_at", "at"),
+    Index("journal_act", "act", "at"),
+    Index("journal_actor", "actor", "at", **where("actor IS NOT NULL")),
+    Index("journal_actor_at", "at", **where("actor IS NOT NULL")),
+)
+
+journal_way = Table(
+    "journal_way",
+    metadata,
+    Column("way", String, nullable=False),  # correlation ID
+    Column("writer", String, nullable=False),
+    Column("seq", INT64, nullable=False),
+    PrimaryKeyConstraint("way", "writer", "seq"),
 )
 
 journal_pair = Table(
@@ -85,4 +100,21 @@ erased_mark = Table(
     metadata,
     # crypto.cipher.Cipher.erased_mark of a policy number, or of a SNILS and birth date
     Column("mark", String, primary_key=True),
+)
+
+erased_record = Table(
+    "erased_record",  # see store.records.erased_records
+    metadata,
+    Column("owner", LargeBinary, nullable=False),
+    Column("body", LargeBinary, nullable=False),  # the encrypted kind, side and ID of a record
+    PrimaryKeyConstraint("owner", "body"),
+)
+
+pending_read = Table(
+    "pending_read",  # a record to read because its erased patient was linked again
+    metadata,
+    Column("side", String, nullable=False),
+    Column("kind", String, nullable=False),
+    Column("ref", String, nullable=False),
+    PrimaryKeyConstraint("side", "kind", "ref"),
 )

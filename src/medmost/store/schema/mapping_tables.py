@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sqlalchemy import Column, Float, Index, LargeBinary, PrimaryKeyConstraint, String, Table
 
-from medmost.store.schema.columns import INT64, metadata
+from medmost.store.schema.columns import INT64, metadata, where
 
 mapping_version = Table(
     "mapping_version",
@@ -110,6 +110,8 @@ comparison = Table(
     Column("mended_at", Float),  # when the difference was resolved
     Column("body", LargeBinary),  # encrypted: both values of each differing field, and the reason
     Index("comparison_pair", "pair"),
+    Index("comparison_patient", "patient_index"),
+    Index("comparison_judged", "judged_at", **where("body IS NOT NULL")),
     Index("comparison_verdict", "verdict", "kind", "id"),
     Index("comparison_round", "kind", "round", "closed_at"),
     Index("comparison_organization", "organization"),

@@ -73,6 +73,7 @@ pair = Table(
     Index("pair_any_key", "kind", "key_index", sqlite_where=text("key_live = 0")),
     Index("pair_patient", "patient_index"),
     Index("pair_state", "kind", "state"),
+    Index("pair_unread", "id", **where("state = 'behind' AND behind = ''")),  # a body must still be read
     Index("pair_expires", "expires_at", **where("expires_at is not null")),
     # Covering indexes for SQLite. Queries for in-sync records do not have to read the table, in which a
     # single row fills a page.
@@ -110,6 +111,7 @@ former_key = Table(
     Column("key_index", LargeBinary, nullable=False),
     Column("pair", INT64, nullable=False),
     PrimaryKeyConstraint("kind", "key_index"),
+    Index("former_key_pair", "pair"),
 )
 
 former_patient = Table(
@@ -128,6 +130,7 @@ known_snils = Table(
     Column("snils_index", LargeBinary, nullable=False),
     Column("pair", INT64, nullable=False),
     PrimaryKeyConstraint("snils_index", "pair"),
+    Index("known_snils_pair", "pair"),
 )
 
 person_policy = Table(
@@ -203,6 +206,8 @@ conflict = Table(
     Column("patient_index", LargeBinary),  # the patient whose key encrypts the body
     Index("conflict_open", "pair", "field", unique=True, **where("state = 'open'")),
     Index("conflict_state", "state", "kind"),
+    Index("conflict_pair", "pair"),
+    Index("conflict_ended", "decided_at", **where("state != 'open'")),
     # A covering index for filtering and counting lists, because the bodies are large.
     Index("conflict_field", "state", "kind", "field", "id", "pair", "opened_at"),
 )

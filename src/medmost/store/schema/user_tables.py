@@ -25,6 +25,11 @@ link = Table(
     # The services that an online consent names, separated by spaces. NULL for a consent on paper.
     Column("recipients", String),
     Column("receipt", String),  # hash of the terms that applied when the consent was withdrawn
+    # 1: the patient may have records whose bodies have not been read since the link was created or changed.
+    Column("unread", INT64, nullable=False, server_default="1"),
+    Index("link_unread", "id", **where("unread = 1")),
+    Index("link_waiting", "id", **where("state = 'waiting'")),
+    Index("link_age_limited", "id", **where("age_limited = 1")),
     Index("link_recipients", "recipients", **where("state = 'active'")),
     Index("link_policy_pair", "policy_pair"),
     Index("link_suspension", "suspension", **where("suspension != ''")),

@@ -20,7 +20,7 @@ from medmost.queue.contract import Queue
 from medmost.queue.embedded import Wakeup
 from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
-from medmost.store.database import Database
+from medmost.store.database import Database, timed_read
 from medmost.store.leader import Leaders, Leadership, SoleProcess
 from medmost.store.records import cursors, deliveries, wakeups
 from medmost.store.retention import DAY
@@ -153,17 +153,19 @@ class Engine:
         Return False if there is no progress for `context.patience` seconds.
         """
         min_remaining, deadline = math.inf, 0.0
-        while (
-            (remaining := await self.database.read(self._count_sendable))
-            or await self.database.read(deliveries.next_wake) is not None
-            or self.context.rereading
-        ):
+        while True:
+            remaining, pause_seconds = await timed_read(self.database, self._count_sendable, 0.1)
+            if not (
+                remaining
+                or await self.database.read(deliveries.next_wake) is not None
+                or self.context.rereading
+            ):
+                return True
             if remaining < min_remaining:
                 min_remaining, deadline = remaining, self.context.clock.now() + self.context.patience
             elif self.context.clock.now() > deadline:
                 return False
-            await self.wakeup.wait("quiet", 0.1)
-        return True
+            await self.wakeup.wait("quiet", pause_seconds)
 
     def _count_sendable(self, tx: Transaction, states: Sequence[str] = ("due", "in_flight")) -> int:
         kinds = kind_stages.stages(tx).open_kinds(self.context.mappings)

@@ -13,7 +13,7 @@ from medmost.store.channels import bookings, policy_checks
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.leader import Leader, Leadership
-from medmost.store.records import counts, deliveries, pairs
+from medmost.store.records import deliveries, pairs
 from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.clinics import prepare_clinics
@@ -35,11 +35,10 @@ async def run_housekeeping(context: Context, database: Database, leads: Leadersh
 
     def purge_old(tx: Transaction) -> int:
         retention.purge_checkpoints(tx, now, journal_cutoff)
-        for policy in retention.SIMPLE:
+        return sum(
             retention.purge(tx, policy, now - getattr(periods, policy.setting, policy.days) * DAY)
-        if database.shared:
-            counts.compact(tx)
-        return 0
+            for policy in retention.SIMPLE
+        )
 
     await in_batches(purge_old)
 

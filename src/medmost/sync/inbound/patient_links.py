@@ -12,7 +12,7 @@ from medmost.domain.record import Side
 from medmost.domain.states import PairState, Presence
 from medmost.store.controls import comparisons
 from medmost.store.database import Database
-from medmost.store.records import links, pairs, wakeups
+from medmost.store.records import erased_records, links, pairs, wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases, missing_fields
 from medmost.sync.inbound import quarantine
@@ -75,7 +75,28 @@ async def read_backlog(
 ) -> int:
     """Read the records that accumulated before the link. They are then delivered like other changes."""
     refs = await database.read(lambda tx: waiting_refs(tx, context, patients))
-    return sum([await pollers[side].backlog(refs[side]) for side in Side])
+    count = sum([await pollers[side].backlog(refs[side]) for side in Side])
+    if context.cipher.has_erasures:
+        count += sum([await _read_erased_records(context, database, pollers[side], set()) for side in Side])
+    return count
+
+
+async def _read_erased_records(
+    context: Context, database: Database, poller: Poller, requested: set[tuple[str, str]]
+) -> int:
+    """Read a batch of the records of erased patients who were linked again, and return their number.
+
+    The records in `requested` are skipped, and the others are added to it.
+    """
+    side = poller.side.value
+    pending = await database.read(lambda tx: erased_records.pending_reads(tx, side, context.mappings))
+    refs = [ref for ref in pending if ref not in requested]
+    if refs:
+        requested.update(refs)
+        await poller.backlog(refs)
+        await database.write(lambda tx: erased_records.finish_reads(tx, side, refs))
+        requested.difference_update(refs)  # they are read again only if they are requested again
+    return len(refs)
 
 
 async def read_pending_records(
@@ -100,7 +121,9 @@ async def read_pending_records(
     searching = True
     for _ in range(MAX_SEARCH_BATCHES):
         searching = searching and await database.write(
-            lambda tx: _review_next_links(tx, context) or search_next_batch(tx, context)
+            lambda tx: (
+                _review_next_links(tx, context) or search_next_batch(tx, context) or links.mark_read(tx)
+            )
         )
     probe_count = sum([await read_probe_records(context, database, poller) for poller in pollers.values()])
     refs = await database.read(lambda tx: _refs_without_body(tx, context, pairs.ids_unread(tx)))
@@ -108,6 +131,9 @@ async def read_pending_records(
     pending = {side: [ref for ref in refs[side] if ref not in requested] for side in pollers}
     requested.update(*pending.values())
     backlog_count = sum([await poller.backlog(pending[side]) for side, poller in pollers.items()])
+    if context.cipher.has_erasures:
+        for poller in pollers.values():
+            backlog_count += await _read_erased_records(context, database, poller, requested)
     quarantine_count = sum(
         [await quarantine.read_legacy_quarantined(context, database, poller) for poller in pollers.values()]
     )

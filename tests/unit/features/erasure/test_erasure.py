@@ -263,6 +263,27 @@ async def test_a_person_may_come_back(tmp_path: Path) -> None:
     assert shown(tmp_path / "copy.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
 
 
+@pytest.mark.parametrize("listed", [True, False], ids=["erased by this release", "by an earlier release"])
+async def test_relinking_reads_only_the_records_of_that_patient(tmp_path: Path, listed: bool) -> None:
+    async with town(tmp_path, people=True) as here:
+        await settle_down(here)
+        await erase(here, tmp_path / "act.txt")
+        skipped = here.emias.put("result", result(ANNA) | {"documentId": "another"})
+        await here.settles()
+        stored = await here.database.read(lambda tx: tx.execute("SELECT * FROM erased_record").fetchall())
+        assert stored
+        assert not any(skipped.encode() in body for _, body in stored)
+        if not listed:
+            await here.database.write(lambda tx: tx.execute("DELETE FROM erased_record"))
+        await here.links(ANNA)
+        polled = await here.engine.poll_once()
+        assert (sum(cycle.read for cycle in polled.values()) == 0) is listed
+        await here.settles()
+        assert await here.states("result") == {"level": 3}
+        assert len(here.gosuslugi.refs("result")) == 3
+        assert await here.database.read(lambda tx: tx.execute("SELECT * FROM pending_read").fetchall()) == []
+
+
 @pytest.mark.parametrize("place", ["a file with patients' keys", "a file", "a server"])
 async def test_medmost_does_not_collect_an_erased_person_again(
     tmp_path: Path, place: str, request: pytest.FixtureRequest

@@ -61,6 +61,8 @@ EXEMPT_COLUMNS = {
     ("cursor", "position"),
     ("dialogue", "session"),
     ("dictionary", "body"),
+    ("erased_record", "body"),
+    ("erased_record", "owner"),
     ("journal", "hash"),
     ("key_ring", "body"),
     ("key_ring", "kid"),

@@ -1,0 +1,80 @@
+"""The record IDs to read if an erased patient is linked again (rule: erased-stays-out).
+
+Systems cannot list the records of one patient, so without these IDs a new link would require reading every
+list again. Each ID is encrypted with a key that is derived from the patient's blind index. That index is not
+stored anywhere after the erasure, so the key is available only when the policy number is presented again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
+
+import msgspec
+from cryptography.hazmat.primitives.ciphers.aead import AESSIV
+
+from medmost.crypto.cipher import Cipher
+from medmost.crypto.kdf import derive
+from medmost.store.transaction import Transaction, query_in
+
+READ_BATCH_SIZE = 500
+_COMPLETE = b""
+"""The body of the row which indicates that all of the patient's skipped records are listed."""
+_INSERT = "INSERT INTO erased_record (owner, body) VALUES (?,?) ON CONFLICT DO NOTHING"
+
+
+class RecordId(NamedTuple):
+    kind: str
+    side: str
+    ref: str
+
+
+def _owner_and_key(cipher: Cipher, index: bytes) -> tuple[bytes, AESSIV]:
+    """Return the row owner and the key. Encryption is deterministic, so a record is stored only once."""
+    secret = cipher.steady(index)
+    return derive(secret, "erased records owner")[:16], AESSIV(derive(secret, "erased records key"))
+
+
+def add(tx: Transaction, cipher: Cipher, index: bytes, records: Iterable[RecordId]) -> None:
+    """Store the IDs of records that were deleted or skipped because the owner of `index` was erased."""
+    owner, key = _owner_and_key(cipher, index)
+    bodies = {key.encrypt(msgspec.msgpack.encode(record), None) for record in records}
+    tx.executemany(_INSERT, [(owner, body) for body in sorted(bodies)])
+
+
+def mark_complete(tx: Transaction, cipher: Cipher, index: bytes) -> bool:
+    """Record that no skipped record of the patient is unlisted. Return False if this was already known."""
+    return tx.execute(_INSERT, (_owner_and_key(cipher, index)[0], _COMPLETE)).rowcount == 1
+
+
+def request_reads(tx: Transaction, cipher: Cipher, index: bytes) -> None:
+    """Move the stored IDs of the owner of `index` to the pending reads."""
+    owner, key = _owner_and_key(cipher, index)
+    query = "DELETE FROM erased_record WHERE owner = ? AND body != ? RETURNING body"
+    bodies = [row[0] for row in tx.execute(query, (owner, _COMPLETE))]
+    tx.executemany(
+        "INSERT INTO pending_read (kind, side, ref) VALUES (?,?,?) ON CONFLICT DO NOTHING",
+        sorted(msgspec.msgpack.decode(key.decrypt(body, None), type=RecordId) for body in bodies),
+    )
+
+
+def pending_reads(tx: Transaction, side: str, kinds: Iterable[str]) -> list[tuple[str, str]]:
+    """Return the kind and ID of the next records to read from `side`, in the order of `kinds`."""
+    query = "SELECT kind, ref FROM pending_read WHERE side = ? AND kind = ? ORDER BY ref LIMIT ?"
+    results = [tx.execute(query, (side, kind, READ_BATCH_SIZE)) for kind in kinds]
+    return [(kind, ref) for rows in results for kind, ref in rows]
+
+
+def has_pending_reads(tx: Transaction, side: str, kind: str) -> bool:
+    """Return whether `side` may have records of this kind that no pair knows about."""
+    query = "SELECT 1 FROM pending_read WHERE side = ? AND kind = ? LIMIT 1"
+    return tx.execute(query, (side, kind)).fetchone() is not None
+
+
+def finish_reads(tx: Transaction, side: str, records: Collection[tuple[str, str]]) -> None:
+    """Delete pending reads, each specified by its kind and ID."""
+    for kind in sorted({kind for kind, _ in records}):
+        refs = sorted(ref for other, ref in records if other == kind)
+        query_in(
+            tx, "DELETE FROM pending_read WHERE side = ? AND kind = ? AND ref IN (?…)", (side, kind), refs
+        )

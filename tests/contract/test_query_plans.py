@@ -1,0 +1,115 @@
+"""No routine work scans a table that grows with the population, on either database."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Callable
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+
+from medmost.app import App
+from medmost.dispatch import operate
+from medmost.server.jobs import jobs
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.sync.engine import housekeeping
+from medmost.sync.engine.roles import ALL
+from support import query_plans
+from support.console.server import app_of
+from support.memory.app import Town, town
+from unit.features.erasure.test_erasure import ANNA, settle_down
+
+
+class Large(NamedTuple):
+    """An installation with a long history, and a function that returns the scans since its previous call."""
+
+    town: Town
+    app: App
+    statements: dict[str, Any]
+    scans: Callable[[], dict[str, str]]
+
+    async def does(self, name: str, /, **args: Any) -> Any:
+        return (await operate(self.app, name, args, lambda *_: None))[1]
+
+
+@pytest.fixture(params=["sqlite", "postgresql"])
+async def large(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Large]:
+    database, find = None, partial(query_plans.sqlite_scans, tmp_path / "state.db")
+    if request.param == "postgresql":
+        url = request.getfixturevalue("fresh_postgresql")()
+        database, find = await PostgresqlDatabase(url).open(), partial(query_plans.postgresql_scans, url)
+    async with town(tmp_path, people=True, database=database) as here:
+        await settle_down(here)
+        leader = here.engine.leaders.leader_for("schedule")
+        assert await leader.leads()
+        await housekeeping.run_housekeeping(here.context, here.database, leader)  # finishes one-time upgrades
+        await here.database.write(partial(query_plans.grow, now=time.time()))
+        statements = query_plans.record(here.database)
+
+        def scans() -> dict[str, str]:
+            recorded = list(statements.items())
+            statements.clear()
+            return find(recorded)
+
+        yield Large(here, app_of(here, tmp_path), statements, scans)
+
+
+async def run_background_jobs(large: Large) -> None:
+    """Run the jobs of `medmost run` until each has had its first round."""
+    expected = (
+        "FROM cursor",
+        "DELETE FROM conflict",
+        "AS due UNION",
+        "FROM books",
+        "state = 'waiting' ORDER",
+    )
+    stop = asyncio.Event()
+    engine, *others = map(asyncio.create_task, jobs(large.app, partial(operate, large.app), stop, ALL))
+    try:
+        async with asyncio.timeout(60):
+            while not all(any(text in query for query in list(large.statements)) for text in expected):
+                assert not engine.done()
+                await asyncio.sleep(0.05)
+    finally:
+        stop.set()
+        await engine
+        for task in others:
+            task.cancel()  # some of them would first finish a long pause
+        results = await asyncio.gather(*others, return_exceptions=True)
+    assert not [result for result in results if isinstance(result, Exception)]
+
+
+async def test_routine_work_scans_no_growing_table(large: Large) -> None:
+    found = {}
+    await large.does("sync")
+    found["idle cycle"] = large.scans()
+    await run_background_jobs(large)
+    found["background jobs"] = large.scans()
+    for name in ("status", "counts", "shift.show"):
+        await large.does(name)
+    found["status"] = large.scans()
+    for filters in ({}, {"act": "link.add"}, {"actor": "officer"}, {"way": "0a1b"}, {"by_people": True}):
+        await large.does("journal.page", **filters)
+    found["journal"] = large.scans()
+    await large.does("person.erase", policy=ANNA, actor="officer")
+    found["erasure"] = large.scans()
+    row = {"oid": "1000000001", "policy_number": ANNA, "consent": {"text": "на бумаге"}}
+    await large.does("link.import", rows=[row], deliver=True)
+    assert any("DELETE FROM pending_read" in query for query in large.statements)
+    found["relinking"] = large.scans()
+    report = [f"{work}: {query} -> {plan}" for work, scans in found.items() for query, plan in scans.items()]
+    assert not report, "\n".join(report)
+
+
+async def test_scans_are_detected_with_and_without_an_index(large: Large) -> None:
+    queries = {
+        "SELECT id FROM pair WHERE bucket = 7",
+        "SELECT id FROM pair WHERE kind = 'result' AND state = 'no_consent' AND bucket = 7",
+        "DELETE FROM document WHERE edition = 'none'",
+    }
+    for query in (*queries, "SELECT kind FROM pair WHERE id = 7"):
+        await large.town.database.write(lambda tx, query=query: tx.execute(query).rowcount)
+    assert large.scans().keys() == queries

@@ -14,6 +14,7 @@ import pytest
 
 from services import brokers
 from support.databases import FreshDatabase, databases
+from support.unexpected import log_failure, raise_unexpected_errors
 
 TMPFS, MIN_FREE_BYTES = "/dev/shm", 4 << 30  # noqa: S108  # only private directories are created in it
 """An in-memory file system, and the free bytes required to use it. A full run uses about a tenth of that."""
@@ -52,6 +53,7 @@ def pytest_configure(config: pytest.Config) -> None:
     if "TMPDIR" not in os.environ:
         _use_tmpfs()
     brokers.announce()
+    raise_unexpected_errors()
 
 
 def _use_default_language() -> None:
@@ -92,6 +94,12 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 def pytest_sessionfinish(session: pytest.Session) -> None:
     if not hasattr(session.config, "workerinput"):
         brokers.end()
+
+
+@pytest.fixture
+def contained_errors(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let medmost log and contain unexpected exceptions, as it does in production."""
+    monkeypatch.setattr("medmost.failures.report", log_failure)
 
 
 @pytest.fixture(scope="session")

@@ -54,10 +54,6 @@ TEMPLATES_DIR = "templates"
 """The configuration subdirectory whose files override the built-in message templates and code tables."""
 
 
-MAX_OVERLAP_SECONDS = 3600.0
-"""The maximum overlap in seconds that is derived from the polling interval."""
-
-
 @dataclass
 class App:
     """All components of a medmost instance, assembled but not yet running."""
@@ -194,17 +190,12 @@ async def open_state(config: Config) -> Database:
 def _effective_system_settings(
     config: Config, collections: dict[str, str]
 ) -> tuple[GosuslugiSettings, EmiasSettings]:
-    """Return the settings of both systems, with collection names and polling overlap filled in.
+    """Return the settings of both systems, with the collection names filled in.
 
     A kind's collection name comes from the settings, then from the system definition, then from the kind's
-    mapping. The overlap is raised to two polling intervals (at most `MAX_OVERLAP_SECONDS`), so that each
-    polling cycle reads again any changes that it may have missed.
+    mapping.
     """
     configured, definitions = config.systems, systems_of(config)
-    min_overlap = min(2 * config.poll.max, MAX_OVERLAP_SECONDS)
-    gosuslugi_overlap, emias_overlap = (
-        max(settings.overlap, min_overlap) for settings in (configured.gosuslugi, configured.emias)
-    )
     names = {
         side: {
             kind: (system.collections or collections).get(kind, name) for kind, name in collections.items()
@@ -215,11 +206,9 @@ def _effective_system_settings(
         msgspec.structs.replace(
             configured.gosuslugi,
             collections=names[Side.GOSUSLUGI] | configured.gosuslugi.collections,
-            overlap=gosuslugi_overlap,
         ),
         msgspec.structs.replace(
             configured.emias,
             collections=names[Side.EMIAS] | configured.emias.collections,
-            overlap=emias_overlap,
         ),
     )

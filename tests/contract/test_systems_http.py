@@ -457,8 +457,8 @@ async def test_refused_connection_did_not_arrive() -> None:
     assert not caught.value.arrived
 
 
-async def test_oversized_response_error_names_setting(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("medmost.systems.http.aiohttp_transport.LARGEST_BODY", 1000)
+async def test_oversized_response_error_names_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("medmost.systems.http.aiohttp_transport.MAX_RESPONSE_BYTES", 1000)
 
     async def serve(_: aiohttp.web.BaseRequest) -> aiohttp.web.Response:
         return aiohttp.web.Response(text="x" * 1001)
@@ -472,11 +472,11 @@ async def test_oversized_response_error_names_setting(monkeypatch: pytest.Monkey
     http = HttpClient(
         Side.EMIAS, f"http://127.0.0.1:{port}", transport, gate, clock, shipped("emias").errors.complaint
     )
-    with pytest.raises(Transient, match="reduce page_size") as caught:
+    with pytest.raises(Transient, match=r"too large .* the limit is 32 MB") as caught:
         await http.call(call(method="PUT", body=b"{}"))
     await http.close()
     await runner.cleanup()
-    assert (caught.value.code, caught.value.arrived) == ("MM-SYS-LOST", True)
+    assert (caught.value.code, caught.value.arrived) == ("MM-SYS-SIZE", True)
 
 
 @pytest.mark.parametrize(("body", "shown"), [(None, None), (b"{}", "application/json")])

@@ -70,6 +70,7 @@ from simulation.state import connection
 from simulation.wire import Wire
 from support.console.conflicts import listed_conflicts
 from support.decrypted_state import opened_bodies
+from support.unexpected import raise_unexpected_errors
 
 if TYPE_CHECKING:
     from simulation.town import Town
@@ -163,6 +164,7 @@ class Process:
             Random(town.seed * 1000 + owner),
             deadline=town.plan.deadline, lease=town.plan.deadline * LEASE_IN_DEADLINES,
         )  # fmt: skip
+        raise_unexpected_errors()
         self.wakeup = Wakeup()
         self.engine: Engine | None = None
         self.receivers: dict[str, Receiver] = {}

@@ -12,10 +12,11 @@ import msgspec
 from medmost.config.custom_system import fill_missing_credentials
 from medmost.config.errors import ConfigErrors, Key, Source
 from medmost.config.secrets import ReferenceResolver
-from medmost.config.settings import Config
+from medmost.config.settings import Config, Systems
 from medmost.config.type_check import check, path_hook, report_unknown, type_at
 from medmost.config.validation import Rules
 from medmost.files.validation import unwrap_type
+from medmost.systems.settings import MAX_DEFAULT_OVERLAP_SECONDS, MIN_DEFAULT_OVERLAP_SECONDS
 
 _VARIABLE = re.compile(r"MEDMOST_([A-Z0-9_]+?__[A-Z0-9_]+)")
 
@@ -119,11 +120,22 @@ class _RawConfig:
         except (msgspec.MsgspecError, TypeError):
             table[str(key[-1])] = text  # wrong type: the type check reports it under the variable's name
 
+    def _with_default_overlap(self, config: Config) -> Systems:
+        """Set a missing overlap to two polling intervals, so that each cycle covers the previous one."""
+        overlap = min(max(2 * config.poll.max, MIN_DEFAULT_OVERLAP_SECONDS), MAX_DEFAULT_OVERLAP_SECONDS)
+        changed = {
+            side: msgspec.structs.replace(getattr(config.systems, side), overlap=overlap)
+            for side in ("gosuslugi", "emias")
+            if "overlap" not in self.values["systems"][side]
+        }
+        return msgspec.structs.replace(config.systems, **changed)
+
     def config(self, references: dict[str, str]) -> Config:
         for side in ("gosuslugi", "emias"):
             table = self.values["systems"][side]
             table["base_url"] = table["base_url"].rstrip("/")
         config = msgspec.convert(self.values, Config, dec_hook=path_hook, builtin_types=(bytes,))
+        config = msgspec.structs.replace(config, systems=self._with_default_overlap(config))
         name = config.state.url.removeprefix("sqlite:///")
         state = msgspec.structs.replace(config.state, path=(self.folder / name).absolute())
         return msgspec.structs.replace(config, state=state, folder=self.folder, references=references)

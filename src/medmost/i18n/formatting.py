@@ -171,6 +171,8 @@ def found_in(value_class: str, lang: Lang) -> str:
     """Translate the description of a value's type (`mapping.value_errors.value_class`)."""
     if lang == "en":
         return value_class
+    if value_class.startswith("MM-"):  # an error code, possibly with a size
+        return value_class.replace(" MB", " МБ")
     match = _SIZED_VALUE_CLASS.fullmatch(value_class)
     if match is None:
         return _VALUE_CLASSES_RU.get(value_class) or _DATE_PATTERN.sub(

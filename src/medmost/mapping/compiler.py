@@ -7,13 +7,16 @@ an exception. The writer changes only the values that differ.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from copy import copy as shallow_copy
 from functools import cache
 from typing import Any
 
 import msgspec
 
+from medmost import failures
 from medmost.domain.errors import Fatal
+from medmost.domain.held_records import HELD, RECORD_FAILED, problem_of
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import BOTH, Doc, Fields, Problem, Reading, Side
 from medmost.domain.values import path_writer, paths
@@ -61,8 +64,8 @@ class KindMapping:
         self.rule = rule
         self.kind = kind_of(rule)
         compiled = {side: _compile(rule.fields, side, rule.constants, rule.key) for side in BOTH}
-        self._gosuslugi: Reader = fail_closed(compiled[Side.GOSUSLUGI][0], rule, Side.GOSUSLUGI)
-        self._emias: Reader = fail_closed(compiled[Side.EMIAS][0], rule, Side.EMIAS)
+        self._gosuslugi = self._holding(compiled[Side.GOSUSLUGI][0], rule, Side.GOSUSLUGI)
+        self._emias = self._holding(compiled[Side.EMIAS][0], rule, Side.EMIAS)
         self._write = {side: compiled[side][1] for side in BOTH}
         self._source = {side: compiled[side][2] for side in BOTH}
         self._single_fields: dict[tuple[str, Side], Reader] = {}
@@ -72,6 +75,29 @@ class KindMapping:
         changed = shallow_copy(self)
         changed.kind = msgspec.structs.replace(self.kind, **changes)
         return changed
+
+    def _holding(self, compiled: Reader, rule: KindRule, side: Side) -> Reader:
+        """Return a reader that reports a placeholder, or a document that causes an exception, as invalid."""
+        read = fail_closed(compiled, rule, side)
+
+        def read_or_hold(doc: Doc) -> Reading:
+            try:
+                reading = read(doc)
+            except Exception as error:
+                event = "a record cannot be mapped, holding it for review"
+                failures.report(error, event, RECORD_FAILED, system=side.value, kind=self.kind.name)
+                return Reading(self._readable_fields(side, doc), (problem_of(None),))
+            return Reading(reading.fields, (problem_of(doc[HELD]),)) if HELD in doc else reading
+
+        return read_or_hold
+
+    def _readable_fields(self, side: Side, doc: Doc) -> Fields:
+        """Read each field separately, so that the key and the patient are known if another field fails."""
+        fields: Fields = dict.fromkeys(field.name for field in self.rule.fields)
+        for name in fields:
+            with suppress(Exception):
+                fields[name] = self.read_field(name, side, doc).fields.get(name)
+        return fields
 
     def read(self, side: Side, doc: Doc) -> Reading:
         """Return the canonical fields of `doc`, which may be any JSON value.

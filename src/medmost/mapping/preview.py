@@ -25,6 +25,16 @@ REASONS = {
     "type": ("значение не того типа", "a value of another type"),
     "unmapped": ("элемент не удаётся передать", "the member is not mapped"),
     "range": ("значение вне допустимого", "a value out of range"),
+    "failed": (
+        "внутренняя ошибка при обработке записи",
+        "an internal error occurred while the record was processed",
+    ),
+    "malformed": (
+        "запись содержит недопустимое для JSON значение",
+        "the record contains a value that JSON does not allow",
+    ),
+    "too_deep": ("слишком глубокая вложенность", "the record is nested too deeply"),
+    "too_large": ("запись слишком велика", "the record is too large"),
 }
 
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import signal
+import threading
 import time
 from collections.abc import AsyncIterator, Coroutine, Iterable, Mapping
 from contextlib import asynccontextmanager
@@ -51,6 +53,8 @@ from medmost.web.ports import ConsolePorts, SoapHandler
 
 log = structlog.get_logger()
 CONTROL_ONLY_ONE = ("sync", "migrate", "audit")
+CANCEL_AFTER_SECONDS, EXIT_AFTER_SECONDS = 13.0, 18.0
+"""The time after a stop signal at which unfinished jobs are canceled, and at which the process exits."""
 
 
 async def run(config: Config) -> None:
@@ -91,8 +95,22 @@ def stop_on_signals() -> asyncio.Event:
     """Return an event that is set on SIGTERM or SIGINT."""
     stop, loop = asyncio.Event(), asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stop.set)
+        loop.add_signal_handler(number, _stop_in_time, stop)
     return stop
+
+
+def _stop_in_time(stop: asyncio.Event) -> None:
+    """Set `stop`, and make sure that the process exits even if a thread is blocked in a network call."""
+    stop.set()
+    timer = threading.Timer(EXIT_AFTER_SECONDS, _exit_now)
+    timer.daemon = True
+    timer.start()
+
+
+def _exit_now() -> None:
+    """Exit without cleanup. As after a crash, the next start resumes from the last commit."""
+    log.error("shutdown timed out, exiting without cleanup", after_seconds=EXIT_AFTER_SECONDS)
+    os._exit(1)
 
 
 async def prepare_broker(app: App) -> None:
@@ -146,13 +164,27 @@ async def serve_app(app: App, stop: asyncio.Event) -> None:
 
 
 async def run_until_stop(app: App, works: Iterable[Coroutine[Any, Any, None]], stop: asyncio.Event) -> None:
-    """Run `works` until shutdown. If one raises an exception, stop the others and re-raise it."""
+    """Run `works` until shutdown. If one raises an exception, stop the others and re-raise it.
+
+    Jobs that are still running `CANCEL_AFTER_SECONDS` later are canceled. Their work remains in the database.
+    """
     tasks = [asyncio.create_task(work) for work in (*works, wake_on_stop(app, stop))]
-    done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
-    stop.set()
+    errors: list[BaseException] = []
+
+    def stop_after_error(task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and (error := task.exception()) is not None:
+            errors.append(error)
+            stop.set()
+
+    for task in tasks:
+        task.add_done_callback(stop_after_error)
+    await stop.wait()
+    _, unfinished = await asyncio.wait(tasks, timeout=CANCEL_AFTER_SECONDS)
+    for task in unfinished:
+        task.cancel()
     await asyncio.wait(tasks)
-    for task in done:
-        task.result()
+    if errors:
+        raise errors[0]
 
 
 def citizens_page(app: App) -> Linking:

@@ -1,6 +1,6 @@
 """Leader election for tasks that only one process may run at a time.
 
-Examples are polling a system, housekeeping and refreshing an access token. Each task has a lease with a
+Examples are polling a list, housekeeping and refreshing an access token. Each task has a lease with a
 fencing token. The lease is renewed in the background, regardless of how long a request takes, and is checked
 in every transaction that writes under it. A process that was suspended and resumes after its lease has
 expired therefore writes nothing.
@@ -9,6 +9,7 @@ expired therefore writes nothing.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterable
 from functools import partial
 from typing import Protocol
 
@@ -26,7 +27,7 @@ MAX_LEASE_SECONDS = 300.0
 A lease that appears to last longer was stored before the clock was set back, and its holder may no longer
 exist (rule: own-clock-prolongs-nothing).
 """
-DELIVERY_LEASE_PREFIX = "deliver."
+DELIVERY_LEASE_PREFIX, POLLER_LEASE_PREFIX = "deliver.", "poller."
 
 
 class Leadership(Protocol):
@@ -65,11 +66,15 @@ class Leader:
         """
         now = self._clock.now()
         if self.token is None or not 0 <= now - self._renewed_at < RENEW_INTERVAL_SECONDS:
-            acquire = partial(
-                acquire_lease, name=self.name, holder=self._holder, now=now, seconds=LEASE_SECONDS
-            )
-            self.token, self._renewed_at = await self._database.write(partial(acquire, token=self.token)), now
+            acquire = partial(self._acquire, now=now, token=self.token)
+            self.token, self._renewed_at = await self._database.write(acquire), now
         return self.token is not None
+
+    def _acquire(self, tx: Transaction, now: float, token: int | None) -> int | None:
+        return acquire_lease(tx, self.name, self._holder, now, LEASE_SECONDS, token)
+
+    def _release(self, tx: Transaction) -> None:
+        end_lease(tx, self.name, self._holder)
 
     def holds(self, tx: Transaction) -> bool:
         return self.token is not None and holds_lease(tx, self.name, self.token, self._clock.now())
@@ -78,16 +83,23 @@ class Leader:
         """Return the current term, for work that becomes invalid if another process takes over."""
         return _LeaseTerm(self, self.token)
 
-    async def renew(self) -> None:
-        """Renew the lease if this process holds it."""
-        if self.token is not None:
-            await self.leads()
+    @staticmethod
+    async def renew_all(leaders: Iterable[Leader], database: Database, now: float) -> None:
+        """Renew those of the leases that this process holds, in one transaction."""
+        held = {leader: leader.token for leader in leaders if leader.token is not None}
+        if held:
+            renewed = await database.write(
+                lambda tx: {leader: leader._acquire(tx, now, token) for leader, token in held.items()}
+            )
+            for leader, token in renewed.items():
+                if leader.token == held[leader]:  # it was not released in the meantime
+                    leader.token, leader._renewed_at = token, now
 
     async def give_up(self) -> None:
         """Release the lease so that another process can acquire it without waiting for it to expire."""
         if self.token is not None:
             self.token = None
-            await self._database.write(partial(end_lease, name=self.name, holder=self._holder))
+            await self._database.write(self._release)
 
 
 class _LeaseTerm:
@@ -110,34 +122,41 @@ class Leaders:
     """All leases that this process may hold, renewed in the background."""
 
     def __init__(self, clock: Clock, holder: str, database: Database) -> None:
-        self._clock, self._holder, self._database = clock, holder, database
+        self.clock, self.holder, self.database = clock, holder, database
         self._leaders: dict[str, Leader] = {}
         self.delivering = 1
         """The number of processes that send deliveries. They divide each system's rate limit among them."""
+        self.polling = 1
+        """The number of processes that poll. They divide the lists of each system among them."""
 
     def leader_for(self, name: str) -> Leader:
-        return self._leaders.setdefault(name, Leader(self._clock, self._holder, self._database, name))
+        return self.add(Leader(self.clock, self.holder, self.database, name))
 
-    async def keep(self, stop: asyncio.Event, *, delivers: bool) -> None:
+    def add(self, leader: Leader) -> Leader:
+        """Register a lease for renewal. If its name is already registered, return the existing lease."""
+        return self._leaders.setdefault(leader.name, leader)
+
+    async def keep(self, stop: asyncio.Event, *, delivers: bool, polls: bool = False) -> None:
         """Renew the held leases until `stop` is set. Return immediately if the database is not shared."""
-        presence_lease = self.leader_for(f"{DELIVERY_LEASE_PREFIX}{self._holder}") if delivers else None
-        while self._database.shared and not stop.is_set():
-            if presence_lease is not None:
-                await presence_lease.leads()
-            for leader in tuple(self._leaders.values()):
-                await leader.renew()
-            self.delivering = max(1, await self._database.read(self._count_delivering))
+        roles = {DELIVERY_LEASE_PREFIX: delivers, POLLER_LEASE_PREFIX: polls}
+        presence = [self.leader_for(f"{prefix}{self.holder}") for prefix, active in roles.items() if active]
+        while self.database.shared and not stop.is_set():
+            await Leader.renew_all(self._leaders.values(), self.database, self.clock.now())
+            for lease in presence:
+                await lease.leads()
+            self.delivering, self.polling = await self.database.read(self._count_processes)
             try:
                 await asyncio.wait_for(stop.wait(), RENEW_INTERVAL_SECONDS)
             except TimeoutError:
                 continue
 
-    def _count_delivering(self, tx: Transaction) -> int:
-        return count_leases(tx, DELIVERY_LEASE_PREFIX, self._clock.now())
+    def _count_processes(self, tx: Transaction) -> list[int]:
+        prefixes = DELIVERY_LEASE_PREFIX, POLLER_LEASE_PREFIX
+        return [max(1, count_leases(tx, prefix, self.clock.now())) for prefix in prefixes]
 
     async def give_up(self) -> None:
         """Release all leases so that other processes can take over immediately."""
-        for leader in self._leaders.values():
+        for leader in tuple(self._leaders.values()):
             await leader.give_up()
 
 

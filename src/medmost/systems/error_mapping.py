@@ -14,6 +14,7 @@ from email.utils import parsedate_to_datetime
 import msgspec
 
 from medmost.domain.errors import Fatal, Meaning, MedmostError, Refused, Stale, Transient
+from medmost.domain.limits import MAX_RESPONSE_BYTES, megabytes
 from medmost.domain.record import SYSTEM_NAMES, Side
 
 MAX_RETRY_AFTER_SECONDS = 3600.0
@@ -195,6 +196,20 @@ def retry_later_error(side: Side, retry_after: float | None, refusal: Refused | 
 def invalid_response_error(side: Side, en: str, ru: str = "неожиданный вид ответа") -> Transient:
     """Return the error for a malformed response. The message must describe the problem without any values."""
     return Transient("MM-SYS-PAGE", f"{title_ru(side)}: {ru}", f"{title_en(side)}: {en}")
+
+
+RESPONSE_TOO_LARGE = "MM-SYS-SIZE"
+
+
+def too_large_error(side: Side, size: int) -> Transient:
+    """Return the error for a response of at least `size` bytes, which exceeds the limit."""
+    return Transient(
+        RESPONSE_TOO_LARGE,
+        f"{title_ru(side)}: ответ слишком велик (не меньше {megabytes(size, 'ru')}, "
+        f"предел {megabytes(MAX_RESPONSE_BYTES, 'ru')})",
+        f"{title_en(side)}: the response is too large (at least {megabytes(size)}, "
+        f"the limit is {megabytes(MAX_RESPONSE_BYTES)})",
+    )
 
 
 def wrong_environment_error(side: Side, found: str, expected: str) -> Fatal:

@@ -26,6 +26,9 @@ Channel = Literal["exchange", "none", "remd", "fer", "smev3"]
 """The route by which records of a kind reach Gosuslugi. See `medmost.systems.channels`."""
 
 
+MIN_DEFAULT_OVERLAP_SECONDS, MAX_DEFAULT_OVERLAP_SECONDS = 120.0, 3600.0
+
+
 class _End(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Settings that both systems have. Durations are in seconds."""
 
@@ -50,7 +53,9 @@ class _End(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     maintenance: tuple[str, ...] = ()
     # The kind/id of a record that is never edited. If it changes or disappears, synchronization is held.
     canary: str = ""
-    overlap: float = 120.0  # how far back each polling cycle starts, to catch late commits
+    # How many seconds before the previous polling cycle each cycle starts, to catch late commits. If it is
+    # not set, it is twice `poll.max`, but at least 120 and at most 3600.
+    overlap: float = MIN_DEFAULT_OVERLAP_SECONDS
 
 
 class RemdSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

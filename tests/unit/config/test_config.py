@@ -632,3 +632,8 @@ def test_invalid_public_url_is_rejected_at_startup(folder: Path, address: str) -
 @pytest.mark.parametrize("address", ["https://medmost.example.ru", "http://10.1.2.3:8800/", ""])
 def test_valid_public_url_is_accepted(folder: Path, address: str) -> None:
     load_config(folder, {**ENVIRON, "MEDMOST_CONSOLE__PUBLIC_URL": address})
+
+
+def test_overlap_is_derived_from_the_polling_interval_unless_it_is_set(folder: Path) -> None:
+    systems = load_config(folder, {**ENVIRON, "MEDMOST_SYSTEMS__EMIAS__OVERLAP": "120"}).systems
+    assert (systems.emias.overlap, systems.gosuslugi.overlap) == (120.0, 1800.0)

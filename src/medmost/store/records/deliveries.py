@@ -293,6 +293,22 @@ def release_in_flight(tx: Transaction) -> int:
     ).rowcount
 
 
+def mark_dead(tx: Transaction, pair: int, side: str, reason: str, token: int | None) -> str | None:
+    """Make a delivery a dead letter, and return its kind. Return None if its state has changed meanwhile.
+
+    The delivery must be in flight under `token`, or due if `token` is None.
+    """
+    condition, values = (
+        ("state = 'due'", ()) if token is None else ("state = 'in_flight' AND token = ?", (token,))
+    )
+    row = tx.execute(
+        "UPDATE delivery SET state = 'dead', lease_until = NULL, reason = ? "  # noqa: S608  # interpolates only constants
+        f"WHERE pair = ? AND side = ? AND {condition} RETURNING kind",
+        (reason, pair, side, *values),
+    ).fetchone()
+    return None if row is None else str(row[0])
+
+
 def any_in_flight(tx: Transaction, kind: str, side: str) -> bool:
     query = "SELECT 1 FROM delivery WHERE kind = ? AND side = ? AND state = 'in_flight' LIMIT 1"
     return tx.execute(query, (kind, side)).fetchone() is not None

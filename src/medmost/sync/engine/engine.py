@@ -1,19 +1,21 @@
 """The background loops: polling, delivery, health checks of both systems and housekeeping.
 
-Each process has one engine. `Engine.run` returns after `stop` is set and all in-flight requests have
-finished.
+Each process has one engine. After `stop` is set, reads are canceled, in-flight writes get a grace period, and
+`Engine.run` returns.
 """
 
 from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from functools import partial
+from typing import Any
 
 import structlog
 
-from medmost.domain.errors import MedmostError, Unusable
+from medmost import failures
+from medmost.domain.errors import Unusable
 from medmost.domain.record import BOTH, Side
 from medmost.domain.stages import Stage
 from medmost.queue.contract import Queue
@@ -22,17 +24,19 @@ from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database, timed_read
 from medmost.store.leader import Leaders, Leadership, SoleProcess
+from medmost.store.poll_leases import PollLeases
 from medmost.store.records import cursors, deliveries, wakeups
 from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import housekeeping, remap
 from medmost.sync.engine.housekeeping import ClockMonitor
+from medmost.sync.engine.lists import ListReaders
 from medmost.sync.engine.outages import OutageMonitor, Subscribe
 from medmost.sync.engine.roles import ALL
 from medmost.sync.engine.schedule import Freshness, PollInterval, Schedule
 from medmost.sync.guards.environment import EnvironmentGuard
 from medmost.sync.inbound.patient_links import read_pending_records
-from medmost.sync.inbound.poll import Poller, PollResult
+from medmost.sync.inbound.poll import Poller, PollResult, ProgressCallback
 from medmost.sync.outbound.broker_consumer import BrokerFeed
 from medmost.sync.outbound.broker_relay import Relay
 from medmost.sync.outbound.deliver import Deliverer
@@ -44,6 +48,8 @@ log = structlog.get_logger()
 WATCH_SECONDS, CHECKPOINT_SECONDS = 2.0, 60.0
 STANDBY_SECONDS = 5.0
 """The interval at which a standby poller tries to become the leader."""
+READ_GRACE_SECONDS = 1.0
+"""The time after `stop` at which the loops that only read from the systems are canceled."""
 
 
 class Engine:
@@ -100,24 +106,33 @@ class Engine:
 
         If a loop raises an exception, stop all loops and propagate it. Pending work remains in the database.
         """
-        loops = [self._housekeeping_loop(stop, may_lead="schedule" in roles), self._wake_on_stop(stop)]
-        loops.append(self.leaders.keep(stop, delivers="deliver" in roles))
+        housekeeping_loop = self._housekeeping_loop(stop, may_lead="schedule" in roles)
+        loops = [_cancel_on_stop(housekeeping_loop, stop), self._wake_on_stop(stop)]
+        loops.append(self.leaders.keep(stop, delivers="deliver" in roles, polls="poll" in roles))
         loops.append(remap.run(self.context, self.database, stop))
         if "deliver" in roles:
             loops += [deliverer.run(stop) for deliverer in self.deliverers.values()]
         if "poll" in roles:
-            loops += [loop(side, stop) for side in BOTH for loop in (self._poll_loop, self._watch_loop)]
+            loops += [
+                _cancel_on_stop(loop(side, stop), stop)
+                for side in BOTH
+                for loop in (self._poll_loop, self._watch_loop)
+            ]
             self.schedule.begin()
         if self.relay is not None and "relay" in roles:
             loops.append(self.relay.run(stop))
         self.running = True
         await self._clock_monitor.look()  # must run before any deadline is stored using the current time
-        await self._environment_guard.look()  # must run before anything is sent
+        await _cancel_on_stop(self._environment_guard.look(), stop)  # must run before anything is sent
         tasks = [asyncio.create_task(loop) for loop in loops]
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
-        stop.set()
-        await asyncio.wait(tasks)
-        self.running = False
+        try:
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
+            stop.set()
+            await asyncio.wait(tasks)
+        finally:
+            for task in tasks:
+                task.cancel()
+            self.running = False
         errors = [error for task in tasks if (error := task.exception()) is not None]
         if errors:  # any other errors usually have the same cause
             raise errors[0]
@@ -187,11 +202,11 @@ class Engine:
         """Poll every kind once, both systems concurrently, and then run the pending single-record reads."""
 
         async def poll_side(side: Side) -> dict[tuple[Side, str], PollResult]:
-            return {
-                (side, kind): await self._poll_kind(side, kind)
-                for kind in self.context.mappings
-                if kinds is None or kind in kinds
-            }
+            async with ListReaders[PollResult]() as lists:
+                for kind in list(self.context.mappings):
+                    if kinds is None or kind in kinds:
+                        await lists.start(kind, partial(self._poll_kind, side, kind, None))
+                return {(side, kind): result for kind, result in (await lists.results()).items()}
 
         await self._environment_guard.look()
         results: dict[tuple[Side, str], PollResult] = {}
@@ -207,12 +222,18 @@ class Engine:
             while self.reachable[side] and await self._read_pending_records(side, requested):
                 continue
 
-    async def _poll_kind(self, side: Side, kind: str, leads: Leadership | None = None) -> PollResult:
+    async def _poll_kind(
+        self,
+        side: Side,
+        kind: str,
+        leads: Leadership | None = None,
+        on_page: ProgressCallback = lambda _, __: None,
+    ) -> PollResult:
         skew_seconds = self.systems[side].health().skew_seconds
         if skew_seconds is not None:
             self.context.skews[side] = skew_seconds
         started_at = self.context.clock.now()
-        result = await self.pollers[side].poll_once(kind, leads=leads or SoleProcess())
+        result = await self.pollers[side].poll_once(kind, leads=leads or SoleProcess(), told=on_page)
         self.count_pass(side, kind, result, self.context.clock.now() - started_at)
         if result.error is not None:
             log.warning("poll stopped", system=side.value, kind=kind, code=result.error.code)
@@ -220,24 +241,47 @@ class Engine:
         return result
 
     async def _poll_loop(self, side: Side, stop: asyncio.Event) -> None:
-        leader = self.leaders.leader_for(f"poll.{side}")
-        while not stop.is_set():
-            may_poll = not self.context.in_maintenance(side)
-            if may_poll and self.schedule.due(side) and (may_poll := await leader.leads()):
-                stages, completed_at = await self.database.read(
-                    lambda tx: (kind_stages.stages(tx), cursors.cycle_finish_times(tx))
-                )
-                for kind in self.schedule.due(side, completed_at):
-                    if stop.is_set() or stages[kind].stage == Stage.STOPPED:
-                        self.schedule.postpone(side, kind)
-                        continue
-                    if not (may_poll := await leader.leads()):
-                        break
-                    result = await self._poll_kind(side, kind, leader.term())
-                    overloaded = self.systems[side].health().overloaded
-                    self.schedule.after(side, kind, result.error, overloaded, reachable=self.reachable[side])
-            wait_seconds = self.schedule.wait(side) if may_poll else STANDBY_SECONDS
-            await self.wakeup.wait(f"poll.{side}", max(0.05, min(wait_seconds, 60.0)))
+        leases = PollLeases(self.leaders, side.value, self.context.mappings)
+        async with ListReaders[None](partial(self.wakeup.ring, f"poll.{side}")) as lists:
+            while not stop.is_set():
+                await leases.release_surplus(lists.running())
+                if self.context.in_maintenance(side):
+                    wait_seconds = STANDBY_SECONDS
+                else:
+                    elsewhere = await self._start_due_lists(side, lists, leases, stop)
+                    wait_seconds = self.schedule.wait(side, {*lists.running(), *elsewhere})
+                    wait_seconds = min(wait_seconds, STANDBY_SECONDS) if elsewhere else wait_seconds
+                if not stop.is_set():
+                    await self.wakeup.wait(f"poll.{side}", max(0.05, min(wait_seconds, 60.0)))
+
+    async def _start_due_lists(
+        self, side: Side, lists: ListReaders[None], leases: PollLeases, stop: asyncio.Event
+    ) -> list[str]:
+        """Start a polling cycle for each due kind, and return the kinds that are left to other processes."""
+        busy = lists.running()
+        if all(kind in busy for kind in self.schedule.due(side)):
+            return []
+        stages, completed_at = await self.database.read(
+            lambda tx: (kind_stages.stages(tx), cursors.cycle_finish_times(tx))
+        )
+        elsewhere = []
+        for kind in self.schedule.due(side, completed_at):
+            if kind in busy or stop.is_set():
+                continue
+            if stages[kind].stage == Stage.STOPPED:
+                self.schedule.postpone(side, kind)
+            elif (leader := await leases.acquire(kind)) is None:
+                elsewhere.append(kind)
+            else:
+                await lists.start(kind, partial(self._poll_on_schedule, side, kind, leader.term()))
+        return elsewhere
+
+    async def _poll_on_schedule(
+        self, side: Side, kind: str, leads: Leadership, on_page: ProgressCallback
+    ) -> None:
+        result = await self._poll_kind(side, kind, leads, on_page)
+        overloaded = self.systems[side].health().overloaded
+        self.schedule.after(side, kind, result.error, overloaded, reachable=self.reachable[side])
 
     def poll_now(self, side: Side, kinds: list[str] | None = None) -> None:
         self.schedule.make_due(side, kinds)
@@ -298,10 +342,25 @@ class Engine:
             )
         except Unusable:
             raise
-        except MedmostError as error:
+        except Exception as error:
             self.pending_reads.add(side)
-            log.warning("reading single records failed, will retry", system=side.value, code=error.code)
+            code = failures.contained(error, "reading single records failed", system=side.value).code
+            log.warning("reading single records failed, will retry", system=side.value, code=code)
             return False
         if more or self.pollers[side].resting.ends_soon():
             self.pending_reads.add(side)
         return more
+
+
+async def _cancel_on_stop(work: Coroutine[Any, Any, object], stop: asyncio.Event) -> None:
+    """Run work that is safe to interrupt, and cancel it if it is still running shortly after `stop`."""
+    task, stopping = asyncio.create_task(work), asyncio.create_task(stop.wait())
+    try:
+        await asyncio.wait((task, stopping), return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait((task,), timeout=READ_GRACE_SECONDS)
+    finally:
+        stopping.cancel()
+        task.cancel()
+    await asyncio.wait((task,))
+    if not task.cancelled():
+        task.result()

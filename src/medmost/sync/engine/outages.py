@@ -10,7 +10,9 @@ from collections.abc import Awaitable, Callable, Mapping
 
 import structlog
 
+from medmost import failures
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
+from medmost.domain.held_records import RECORD_FAILED
 from medmost.domain.record import BOTH, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.queue.embedded import Wakeup
@@ -21,14 +23,17 @@ from medmost.store.records import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
+from medmost.systems.error_mapping import RESPONSE_TOO_LARGE
 
 log = structlog.get_logger()
 PROBE_SECONDS, OUTAGE_PROBE_SECONDS = 5.0, 2.0
 """The intervals between health checks of a reachable system and of an unreachable system."""
 INTERRUPTED_WRITE_CODES = ("MM-SYS-DOWN", "MM-SYS-LOST")
 """The error codes of writes that were interrupted by an outage and may have been applied."""
+LIST_ERROR_CODES = ("MM-SYS-PAGE", RESPONSE_TOO_LARGE, RECORD_FAILED, failures.INTERNAL)
+"""The error codes of a list that cannot be read although its system responds."""
 NON_OUTAGE_CODES = (
-    "MM-SYS-PAGE",
+    *LIST_ERROR_CODES,
     "MM-SYS-LIMIT",
     "MM-SYS-WAIT",
     "MM-SYS-BUSY",
@@ -100,7 +105,10 @@ class OutageMonitor:
     async def _probe(self, side: Side) -> MedmostError | None:
         """Run a health check and return the error, or None if the system is healthy."""
         self._probed_at[side] = self._context.clock.now()
-        health = await self._systems[side].probe()
+        try:
+            health = await self._systems[side].probe()
+        except Exception as error:
+            return failures.contained(error, "a health check failed", system=side.value)
         return health.trouble or (None if health.reachable else _no_response_error(side))
 
     async def _update_availability(self, side: Side, error: MedmostError | None) -> None:
@@ -129,7 +137,7 @@ class OutageMonitor:
 
         A single failing list is not an outage. Only a health check decides that the system is unreachable.
         """
-        if error is not None and (error.code == "MM-SYS-PAGE" or isinstance(error, Refused | Stale)):
+        if error is not None and (error.code in LIST_ERROR_CODES or isinstance(error, Refused | Stale)):
             self._page_errors.add((side, kind))
             await self._emit_event("page", side, kind, error.code)
         elif error is None and (side, kind) in self._page_errors:
@@ -157,8 +165,9 @@ class OutageMonitor:
     async def _subscribe_webhooks(self, side: Side, subscribe: Subscribe) -> None:
         try:
             await subscribe(self._systems[side])
-        except MedmostError as error:
-            log.warning("webhook subscription failed, will retry", system=side.value, code=error.code)
+        except Exception as error:
+            code = failures.contained(error, "webhook subscription failed", system=side.value).code
+            log.warning("webhook subscription failed, will retry", system=side.value, code=code)
             return
         self._subscribed.add(side)
 

@@ -7,7 +7,8 @@ every kind when it ends. A list that fails while its system is reachable is retr
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import math
+from collections.abc import Collection, Mapping
 from types import MappingProxyType
 
 import msgspec
@@ -80,9 +81,10 @@ class Schedule:
         wait = self.next_poll[side, kind] - self.context.clock.now()
         return wait <= 0 or wait > self._delays.get((side, kind), 0.0) + 1.0
 
-    def wait(self, side: Side) -> float:
-        """Return the number of seconds until the next kind is due."""
-        return min(self.next_poll[side, kind] for kind in self.context.mappings) - self.context.clock.now()
+    def wait(self, side: Side, ignored: Collection[str] = ()) -> float:
+        """Return the number of seconds until the next kind that is not in `ignored` is due."""
+        times = (self.next_poll[side, kind] for kind in self.context.mappings if kind not in ignored)
+        return min(times, default=math.inf) - self.context.clock.now()
 
     def after(
         self, side: Side, kind: str, error: MedmostError | None, overloaded: bool, *, reachable: bool = True

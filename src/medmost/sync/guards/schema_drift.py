@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from medmost.domain.held_records import HELD
 from medmost.domain.record import Doc, Fields, Problem, Side, SideState
 from medmost.domain.restores import compare_times
 from medmost.mapping.drift.classify import (
@@ -64,7 +65,7 @@ def check_schema(work: UnitOfWork, observations: Sequence[MappedObservation]) ->
     groups: dict[SideKind, list[MappedObservation]] = {}
     for mapped in observations:
         observation = mapped.observation
-        if observation.doc is not None:
+        if observation.doc is not None and HELD not in observation.doc:
             groups.setdefault((observation.side, observation.kind), []).append(mapped)
     for where, page in groups.items():
         if where[0] not in work.context.kind(where[1]).asks:

@@ -34,6 +34,7 @@ made, the value matches the baseline or the unconfirmed write, and it is not sen
 
 Read `poll`, `webhooks`, `ingest` and `find_pair` first. The other modules handle special cases:
 
+- `failed_records` holds a record that causes an unexpected exception, so that the others continue.
 - `new_records` is the fast path for previously unknown records.
 - `reassignment` moves a corrected record to the correct patient.
 - `quarantine` reads quarantined records again and releases those that were corrected.

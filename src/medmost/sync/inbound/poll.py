@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Collection, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Literal
 
 import msgspec
 
+from medmost import failures
 from medmost.domain.errors import MedmostError, Transient, Unusable
 from medmost.domain.record import Observation, Side
 from medmost.domain.wait_reasons import WaitReason
@@ -20,8 +21,17 @@ from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.brakes import check_emptied, count_at_side
 from medmost.sync.guards.patient import quarantine_ref
-from medmost.sync.inbound.ingest import READ, delivery_topics, ingest_list_page, ingest_mapped, sample
+from medmost.sync.inbound.failed_records import IsolatedIngest
+from medmost.sync.inbound.ingest import (
+    READ,
+    IngestResult,
+    delivery_topics,
+    ingest_list_page,
+    ingest_mapped,
+    sample,
+)
 from medmost.sync.pairs.context import Context
+from medmost.systems.adapter.paging.guards import EmptyPages
 from medmost.systems.adapter.record_headers import only_heads_of
 from medmost.systems.contract import Page, System
 
@@ -55,7 +65,7 @@ def _retry_delay(error: MedmostError | None, failures: int) -> float | None:
 
 
 class PollLeaseLost(Exception):
-    """Another process has taken over polling this system. The current transaction wrote nothing."""
+    """Another process has taken over polling this list. The current transaction wrote nothing."""
 
 
 class PollResult(msgspec.Struct):
@@ -93,10 +103,10 @@ class Poller:
             await self._run_cycle(kind, how, leads, result, told)
         except Unusable:  # the local database rejects writes, so no polling can continue
             raise
-        except MedmostError as error:
-            result.error = error
         except PollLeaseLost:
             result.handed_over = True
+        except Exception as error:
+            result.error = failures.contained(error, "polling failed", system=self.side.value, kind=kind)
         return result
 
     async def poll_to_end(self, kind: str, told: ProgressCallback = lambda _, __: None) -> PollResult:
@@ -191,28 +201,32 @@ class Poller:
         leads: Leadership,
         on_progress: ProgressCallback,
     ) -> None:
+        ingest = partial(ingest_list_page, context=self.context, act=act, correlation=correlation)
+        empty_pages = EmptyPages(self.side)
+
+        async def ingest_part(observations: Sequence[Observation]) -> IngestResult:
+            return await self._write(leads, partial(ingest, page=observations))
+
         async for page in pages:
             if not await leads.leads():
                 raise PollLeaseLost
             cursor = (self.side.value, kind, dict(page.cursor)) if save_cursor else None
-            ingested = await self._write(
-                leads,
-                partial(
-                    ingest_list_page,
-                    context=self.context,
-                    page=page.observations,
-                    unchanged={(self.side, kind): page.unchanged},
-                    mapped={},
-                    act=act,
-                    correlation=correlation,
-                    cursor=cursor,
-                ),
-            )
+            commit = partial(ingest, unchanged={(self.side, kind): page.unchanged}, cursor=cursor)
+            try:
+                ingested = await self._write(leads, partial(commit, page=page.observations, mapped={}))
+            except (MedmostError, PollLeaseLost):
+                raise
+            except Exception:  # find the records that fail, and move the cursor after all others are stored
+                isolated = IsolatedIngest(ingest_part, (MedmostError, PollLeaseLost))
+                ingested = await isolated.ingest(page.observations)
+                await self._write(leads, partial(commit, page=()))
+                result.error = result.error or isolated.error()
             result.read += page.unchanged + len(page.observations)
             result.live += page.unchanged + sum(not observation.gone for observation in page.observations)
             result.new += ingested.number
             on_progress(result.read, page.total)
             self.wakeup.ring(*delivery_topics(ingested.owed))
+            empty_pages.count(page.unchanged + len(page.observations))
 
     async def _unchanged(self, kind: str, versions: Mapping[str, int]) -> set[str]:
         """Return the IDs of listed records that can be skipped because they are in sync at this version.
@@ -243,14 +257,9 @@ class Poller:
             responses = await asyncio.gather(
                 *(self._read(kind, ref, semaphore) for kind, ref in batch), return_exceptions=True
             )
-            records = [
-                self.context.map_observation(response)
-                for response in responses
-                if isinstance(response, Observation)
-            ]
-            ingested = await self.database.write(
-                partial(ingest_mapped, context=self.context, seen=records, act=READ)
-            )
+            observations = [response for response in responses if isinstance(response, Observation)]
+            isolated = IsolatedIngest(self._ingest_read)
+            ingested = await isolated.ingest(observations)
             new_count += ingested.number
             self.wakeup.ring(*delivery_topics(ingested.owed))
             errors = {
@@ -258,7 +267,7 @@ class Poller:
                 for ref, response in zip(batch, responses, strict=True)
                 if isinstance(response, BaseException)
             }
-            self.resting.after(batch, errors)
+            self.resting.after(batch, {*errors, *isolated.skipped})
             first_error = first_error or next(iter(errors.values()), None)
             if len(errors) == len(batch):  # every read failed, so the system itself is probably down
                 break
@@ -266,9 +275,16 @@ class Poller:
             raise first_error
         return new_count
 
+    async def _ingest_read(self, observations: Sequence[Observation]) -> IngestResult:
+        records = [self.context.map_observation(observation) for observation in observations]
+        return await self.database.write(partial(ingest_mapped, context=self.context, seen=records, act=READ))
+
     async def _read(self, kind: str, ref: str, semaphore: asyncio.Semaphore) -> Observation | None:
         async with semaphore:
-            observation = await self.system.read(kind, ref)
+            try:
+                observation = await self.system.read(kind, ref)
+            except Exception as error:
+                raise failures.contained(error, "a read failed", system=self.side.value, kind=kind) from None
         if observation is not None and observation.ref != ref:  # wrong record returned (rule: patient-stays)
             await self.database.write(lambda tx: quarantine_ref(tx, self.context, kind, self.side, ref))
             return None

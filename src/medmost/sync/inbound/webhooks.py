@@ -19,7 +19,7 @@ import orjson
 import structlog
 from standardwebhooks import Webhook, WebhookVerificationError
 
-from medmost.domain.errors import MedmostError
+from medmost import failures
 from medmost.domain.record import Observation
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
@@ -27,9 +27,11 @@ from medmost.store.records import inbox
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.patient import quarantine_ref
+from medmost.sync.inbound.failed_records import IsolatedIngest
 from medmost.sync.inbound.ingest import WEBHOOK, IngestResult, delivery_topics, ingest_mapped
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
+from medmost.systems.http.record_filter import parse_records
 
 log = structlog.get_logger()
 Verdict = Literal["accepted", "duplicate", "bad_signature", "malformed", "later"]
@@ -96,7 +98,7 @@ class Receiver:
         return False
 
     async def take(self, headers: Mapping[str, str], body: bytes) -> Verdict:
-        """Process one webhook. Invalid requests and medmost errors produce a verdict, not an exception."""
+        """Process one webhook. Invalid requests and errors produce a verdict, not an exception."""
         if not self._is_signed(dict(headers), body):
             return "bad_signature"
         payload = _parse_payload(body)
@@ -106,7 +108,8 @@ class Receiver:
         webhook_id = headers["webhook-id"]
         try:
             verdict = await self._ingest(webhook_id, kind, payload)
-        except MedmostError as error:
+        except Exception as raised:
+            error = failures.contained(raised, "a webhook failed", system=self.system.side.value, kind=kind)
             # A one-minute outage can fail hundreds of webhooks, so log only the first failure and the
             # recovery.
             if not self._deferred_count:
@@ -162,6 +165,25 @@ class Receiver:
         return tuple(predecessors)
 
     async def _process_batch(self, webhooks: Sequence[_WebhookEvent]) -> list[Verdict | None]:
+        parts = await failures.in_halves(webhooks, self._commit, self._after_failure)
+        return [verdict for part in parts for verdict in part]
+
+    async def _after_failure(self, webhook: _WebhookEvent, error: Exception) -> list[Verdict | None]:
+        """Discard a payload that caused an unexpected exception. If the record itself does, hold it."""
+        if not webhook.fetched:
+            failures.contained(error, "a webhook's payload cannot be ingested, reading the record")
+            return [None]
+
+        async def ingest(observations: Sequence[Observation]) -> IngestResult:
+            records = [self.context.map_observation(observation) for observation in observations]
+            return await self.database.write(lambda tx: ingest_mapped(tx, self.context, records, act=WEBHOOK))
+
+        isolated = IsolatedIngest(ingest)
+        ingested = await isolated.ingest([*webhook.predecessors, *filter(None, [webhook.observation])])
+        self.wakeup.ring(*delivery_topics(ingested.owed))
+        return ["later" if isolated.skipped else "accepted"]
+
+    async def _commit(self, webhooks: Sequence[_WebhookEvent]) -> list[Verdict | None]:
         verdicts, ingested = await self.database.write(lambda tx: self._ingest_batch(tx, webhooks))
         self.wakeup.ring(*delivery_topics(ingested.owed))
         return verdicts
@@ -227,7 +249,7 @@ class _Known(NamedTuple):
 
 def _parse_payload(body: bytes) -> dict[str, Any] | None:
     try:
-        payload = orjson.loads(body)
+        payload = parse_records(body, record_depth=1)
     except orjson.JSONDecodeError:
         return None
     return payload if isinstance(payload, dict) else None

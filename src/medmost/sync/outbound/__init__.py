@@ -33,5 +33,6 @@ deliveries and `broker_consumer` receives them. The database remains the source 
 prompts a claim, so duplicates are harmless, and workers poll the outbox if the broker is unavailable.
 
 `send_slots` limits the number of concurrent requests, `schema_check` prevents updates based on an outdated
-schema, and `smev_replies` processes rejections that arrive asynchronously through SMEV.
+schema, and `smev_replies` processes rejections that arrive asynchronously through SMEV. `failed_deliveries`
+turns a delivery that causes an unexpected exception into a dead letter.
 """

@@ -95,6 +95,7 @@ def claim(
     choose: DeliverySelector | None = None,
     wire: SlotsSnapshot | None = None,
     aloft: Mapped[int, int] = MappingProxyType({}),
+    on_taken: Callable[[list[int]], None] = lambda _: None,
 ) -> Claimed:
     """Claim up to `limit` deliveries for one side and prepare their requests.
 
@@ -103,7 +104,8 @@ def claim(
     `choose` selects the deliveries if a broker supplies references (see `broker_consumer`). Without it, every
     due delivery is eligible. `wire` describes how kinds and patients share the connections. Without it, the
     first kind can use the entire limit. `aloft` maps each pair that has an outstanding request in
-    this process to the fencing token of that request.
+    this process to the fencing token of that request. `on_taken` receives the IDs of the selected pairs
+    before they are loaded.
     """
     now = context.clock.now()
     deliveries.wake(tx, now)
@@ -132,6 +134,7 @@ def claim(
         )
     if not taken:
         return EMPTY_CLAIM  # nothing was written, so an idle iteration needs no commit
+    on_taken([row.pair for row in taken])
     work = UnitOfWork(tx, context, "claim")
     work.load([row.pair for row in taken])
     for row in taken:

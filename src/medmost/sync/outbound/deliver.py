@@ -7,12 +7,14 @@ was claimed with them.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 
 import structlog
 
+from medmost import failures
 from medmost.domain.bulkheads import SlotsSnapshot
+from medmost.domain.errors import MedmostError
 from medmost.domain.record import Observation, Side
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
@@ -20,6 +22,7 @@ from medmost.store.records import deliveries, pairs, refs
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.broker_consumer import BrokerFeed, ClaimFilter
 from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed, claim
+from medmost.sync.outbound.failed_deliveries import hold_delivery
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.schema_check import SchemaCheck
 from medmost.sync.outbound.send import MatchType, Outcome, Request, not_sent, send
@@ -30,6 +33,8 @@ from medmost.systems.http.limits import request_deadline
 
 log = structlog.get_logger()
 IDLE_SECONDS = 1.0  # polling interval that finds due deliveries if no wake-up signal arrives
+DRAIN_SECONDS = 10.0
+"""The time that requests in flight get at shutdown. An unfinished write is read back after the restart."""
 
 
 class Deliverer:
@@ -65,7 +70,10 @@ class Deliverer:
         self._results: list[Outcome] = []
         self._commit_lock = asyncio.Lock()
         self._last_commit_seconds = 0.0
+        self._draining = False
         self._task_error: BaseException | None = None
+        self._taken: list[int] = []  # the pairs that the current claim has selected
+        self._single_claims = 0  # the number of claims that take one delivery each, to find a failing one
 
     async def run(self, stop: asyncio.Event) -> None:
         """Process deliveries until `stop` is set, then wait for the requests in flight."""
@@ -115,9 +123,9 @@ class Deliverer:
     def _capacity(self) -> int:
         return 0 if self.context.in_maintenance(self.side) else self._slots.room()
 
-    def _dispatch(self, *, draining: bool = False) -> None:
+    def _dispatch(self) -> None:
         """Start the requests that have a free connection, and release those that must not be sent now."""
-        now = self.context.clock.now()
+        now, draining = self.context.clock.now(), self._draining
         for request in self._slots.leaving(now) if not draining else ():
             task = asyncio.create_task(self._execute(request))
             self._in_flight.add(task)
@@ -193,6 +201,7 @@ class Deliverer:
         """Commit results and new claims in one transaction, which halves the number of commits."""
         async with self._commit_lock:
             results, self._results = self._results, []
+            capacity = min(capacity, 1) if self._single_claims else capacity
             claim_filter = self._claim_filter(capacity)
             if not results and claim_filter is None:
                 return EMPTY_CLAIM
@@ -208,7 +217,15 @@ class Deliverer:
                 slots=slots,
                 active_tokens=active_tokens,
             )
-            due_sides, claimed = await self.database.write(work)
+            self._taken = []
+            try:
+                due_sides, claimed = await self.database.write(work)
+            except MedmostError:
+                raise
+            except Exception as error:
+                await self._isolate(results, error)
+                return Claimed([], more=True)
+            self._single_claims = max(0, self._single_claims - 1) if self._taken else 0
             self._last_commit_seconds = max(0.0, self.context.clock.now() - started_at)
             acknowledged = (
                 await self._feed.looked() if self._feed is not None and claim_filter is not None else False
@@ -218,6 +235,33 @@ class Deliverer:
             if self.side.other in due_sides:  # this side has just claimed, so it needs no wake-up
                 self.wakeup.ring(f"deliver.{self.side.other}")
             return claimed._replace(more=claimed.more or acknowledged)
+
+    async def _isolate(self, results: list[Outcome], error: Exception) -> None:
+        """Recover from an unexpected exception in a commit, and hold only the delivery that causes it.
+
+        The results are committed without a claim, and the selected deliveries are claimed again one by one.
+        """
+
+        async def apply(part: Sequence[Outcome]) -> None:
+            due_sides = await self.database.write(lambda tx: apply_results(tx, self.context, part))
+            self._on_results(list(part))
+            self.wakeup.ring(*(f"deliver.{side}" for side in due_sides))
+
+        async def hold(outcome: Outcome, cause: Exception) -> None:
+            request = outcome.flight
+            await hold_delivery(self.context, self.database, self.side, request.pair, cause, request.token)
+
+        if results:
+            await failures.in_halves(results, apply, hold)
+        elif len(self._taken) == 1:
+            await hold_delivery(self.context, self.database, self.side, self._taken[0], error)
+        elif self._taken:
+            self._single_claims = len(self._taken)
+        else:  # no delivery is involved
+            raise error
+
+    def _on_taken(self, pair_ids: list[int]) -> None:
+        self._taken = pair_ids
 
     def _claim_filter(self, capacity: int) -> ClaimFilter | None:
         """Return the filter for the next claim, or None if no claim should be made."""
@@ -236,16 +280,25 @@ class Deliverer:
     ) -> tuple[set[Side], Claimed]:
         due_sides = apply_results(tx, self.context, results) if results else set()
         return due_sides, EMPTY_CLAIM if claim_filter is None else claim(
-            tx, self.context, self.side, capacity, claim_filter.choose, slots, active_tokens
+            tx, self.context, self.side, capacity, claim_filter.choose, slots, active_tokens, self._on_taken
         )
 
     async def drain(self) -> None:
-        """Release unsent requests, wait for the requests in flight and commit their results."""
-        self._dispatch(draining=True)
-        while self._in_flight or self._results:
-            if self._in_flight:
-                await asyncio.wait(self._in_flight)
+        """Release unsent requests, wait for the requests in flight and commit their results.
+
+        A request that takes longer than `DRAIN_SECONDS` is canceled. Its write stays unconfirmed.
+        """
+        self._draining = True
+        self._dispatch()
+        if self._in_flight:
+            await asyncio.wait(self._in_flight, timeout=DRAIN_SECONDS)
+        for task in self._in_flight:
+            task.cancel()
+        if self._in_flight:
+            await asyncio.wait(self._in_flight)
+        while self._results:
             await self._commit(0)
+        self._draining = False
 
     async def run_until_idle(self, patience: float | None = None) -> bool:
         """Process deliveries until none is due. This is used for one-time runs.

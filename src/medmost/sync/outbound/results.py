@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 
 from medmost.domain import decisions, pairing
 from medmost.domain.errors import Refused, Transient
+from medmost.domain.held_records import RECORD_FAILED
 from medmost.domain.rate_limits import OUTAGE, retry_delay
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
@@ -411,6 +412,12 @@ def _handle_transient_error(
     If the first attempt never reached the system, the recorded write is discarded so that the retry starts
     from scratch.
     """
+    if error.code == RECORD_FAILED:
+        delivery.state, delivery.reason = DeliveryState.DEAD, RECORD_FAILED
+        work.emit_event("dead", delivery.side, delivery.kind, RECORD_FAILED)
+        work.save_delivery(delivery)
+        work.dirty.add(row.pair.id)
+        return
     if error.refusal is not None:
         _handle_possibly_in_progress(work, row, request, delivery, error.refusal, error.retry_after or 0.0)
         return

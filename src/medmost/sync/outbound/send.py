@@ -7,14 +7,16 @@ from typing import Literal
 
 import msgspec
 
+from medmost import failures
 from medmost.domain.errors import Fatal, Refused, Stale, Transient
+from medmost.domain.held_records import RECORD_FAILED
 from medmost.domain.rate_limits import Purpose
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.restores import compare_times
 from medmost.domain.states import SendResult
 from medmost.sync.outbound.schema_check import SchemaCheck, is_outdated
 from medmost.systems.contract import Accepted, System, Unready, Write
-from medmost.systems.error_mapping import local_limit_error
+from medmost.systems.error_mapping import local_limit_error, lost_response_error
 from medmost.systems.http.limits import request_purpose
 
 FATAL_RETRY_SECONDS = 15.0
@@ -91,7 +93,28 @@ async def send(
     The read-back prevents duplicate writes (rule: look-before-repeat). `schema_check` verifies that the
     system still uses the schema of the document to be updated. `purpose` identifies a request that is not an
     ordinary delivery, such as a booking for which a citizen is waiting.
+
+    After an unexpected exception, the write counts as unconfirmed and the delivery becomes a dead letter.
     """
+    try:
+        return await _send(request, system, classify, now, schema_check, purpose)
+    except OSError as raised:  # a custom connector did not translate a network error or a timeout
+        error = lost_response_error(request.side, type(raised).__name__)
+    except Exception as raised:
+        event = "a delivery cannot be sent, holding it as a dead letter"
+        failures.report(raised, event, RECORD_FAILED, system=request.side.value, pair=request.pair)
+        error = Transient(RECORD_FAILED, "внутренняя ошибка при отправке", "an internal error while sending")
+    return Outcome(flight=request, what=SendResult.WAIT, error=error)
+
+
+async def _send(
+    request: Request,
+    system: System,
+    classify: MatchClassifier,
+    now: Callable[[], float],
+    schema_check: SchemaCheck | None,
+    purpose: Purpose | None,
+) -> Outcome:
     if now() >= request.lease_until:
         return Outcome(flight=request, what=SendResult.LATE)  # a request must finish before its lease expires
     try:

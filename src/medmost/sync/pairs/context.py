@@ -16,6 +16,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain import brakes
 from medmost.domain.consent import AgeLimits
 from medmost.domain.double_entry import shared_fields
+from medmost.domain.held_records import within_limits
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 from medmost.domain.values.maintenance_windows import Window
@@ -251,6 +252,8 @@ class Context:
         doc, key_version = observation.doc, self.cipher.version if indexed else NO_KEYS
         if doc is None:
             return MappedObservation(observation, None)
+        if (limited := within_limits(doc)) is not doc:
+            doc, observation = limited, msgspec.structs.replace(observation, doc=limited)
         reading = read(doc)
         return MappedObservation(
             self._correct_clock_skew(observation, kind),

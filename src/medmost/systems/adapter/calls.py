@@ -18,7 +18,7 @@ from medmost.systems.adapter.definition.language import (
     Request,
     SystemFile,
 )
-from medmost.systems.adapter.paths import path_reader, sign_reader
+from medmost.systems.adapter.paths import keys_at, path_reader, sign_reader
 from medmost.systems.adapter.templates import Values, filled_all, filled_body, names_in
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.http.client import (
@@ -56,6 +56,8 @@ class Requests:
             *(entry for entry in system.list.empty if isinstance(entry, int) and entry < 600),
         )
         self._id = path_reader(system.record.id_at)
+        self._single_depth = _depth_of(system.answer.record)
+        self._list_depth = _depth_of(system.list.items) + 1 + _depth_of(system.list.record)
         skip = system.list.skip
         self._skipped = sign_reader(skip) if skip is not None else None
         pages = system.list.pages
@@ -103,6 +105,7 @@ class Requests:
                 body=None if body is None else self._encoded(body),
                 content_type=self._system.accepts,
                 ok=ok,
+                record_depth=None if request is self._system.document else self._single_depth,
             )
         )
 
@@ -200,6 +203,7 @@ class Requests:
             body=body,
             content_type=content_type,
             ok=self._ok_statuses,
+            record_depth=self._list_depth,
         )
         try:
             return await self._http.call(call)
@@ -284,6 +288,11 @@ class Requests:
 
     def _reader(self, kind: str, place: str) -> Any:
         return path_reader(place.replace("{collection}", self._names[kind]))
+
+
+def _depth_of(place: str | None) -> int:
+    """Return the number of objects and arrays that enclose the value at a path."""
+    return 0 if place is None or place == ROOT_PATH else len(keys_at(place.replace("{collection}", "any")))
 
 
 def _form_fields(name: str, value: Any) -> Iterator[tuple[str, str]]:

@@ -13,7 +13,6 @@ from operator import attrgetter
 from typing import Any, TypedDict
 
 import msgspec
-import orjson
 
 from medmost.domain.record import Doc
 from medmost.domain.values import path_writer
@@ -23,6 +22,7 @@ from medmost.systems.adapter.record import member_of, own_places
 from medmost.systems.contract import KnownRecords
 from medmost.systems.http.client import SystemResponse
 from medmost.systems.http.context_vars import set_temporarily
+from medmost.systems.http.record_filter import parse_records
 
 KNOWN: ContextVar[KnownRecords | None] = ContextVar("known", default=None)
 """The current task's lookup for already stored records. If it is None, every record is fully decoded."""
@@ -76,7 +76,7 @@ class HeadReader:
             rows = page.pop(self._items)
             records = rows if self._record is None else self._records(rows, self._record)
             return page, records, [*map(self._head, records)]
-        except (msgspec.MsgspecError, KeyError):
+        except (msgspec.MsgspecError, KeyError, RecursionError, UnicodeError):
             return None
 
     def _records(self, entries: list[dict[str, msgspec.Raw]], record: str) -> list[msgspec.Raw]:
@@ -96,4 +96,4 @@ def _reader_of(members: Mapping[str, Any]) -> Callable[[bytes], Any]:
 
 
 def decoded(value: msgspec.Raw) -> Any:
-    return orjson.loads(memoryview(value))
+    return parse_records(memoryview(value), 0)

@@ -11,9 +11,11 @@ from email.utils import parsedate_to_datetime
 from typing import Any
 from urllib.parse import urlencode
 
-from medmost.domain.errors import Refused, Transient
+from medmost.domain.errors import MedmostError, Refused, Transient
+from medmost.domain.held_records import within_limits
 from medmost.domain.record import Doc
 from medmost.systems.adapter.definition.language import SystemFile
+from medmost.systems.adapter.paging.guards import EmptyPages, halved
 from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.fhir.graph import Graph, Lookup
@@ -26,6 +28,8 @@ BATCH_SIZE = 50
 MAX_SEARCH_PAGES = 200
 METADATA_TIMEOUT_SECONDS, METADATA_RETRY_SECONDS = 8.0, 300.0
 GONE = 410
+BUNDLE_DEPTH = 3
+"""The number of objects and arrays that enclose a resource in a Bundle."""
 UNSUPPORTED = (400, 403, 404, 405, 422, 501)
 """Statuses with which servers decline an optional interaction."""
 
@@ -132,9 +136,9 @@ class FhirClient:
     ) -> tuple[Doc | None, SystemResponse]:
         """Return a resource, or None if it is unknown or deleted, together with the response."""
         path = f"/{type_}/{segment(id_)}" + (f"/_history/{segment(version)}" if version else "")
-        response = await self._get(f"/{type_}/{{id}}", path, until, (200, 404, GONE))
+        response = await self._get(f"/{type_}/{{id}}", path, until, (200, 404, GONE), record_depth=0)
         self.time_of(response)
-        resource = response.object() if response.status == 200 else None
+        resource = within_limits(response.object()) if response.status == 200 else None
         if resource is not None and resource.get("resourceType") != type_:
             raise invalid_response_error(
                 self.side, f"the response is not a {type_}", f"в ответе нет ресурса {type_}"
@@ -163,8 +167,18 @@ class FhirClient:
 
     async def search(self, type_: str, parameters: Parameters, until: float) -> list[Doc]:
         """Return all matches. The parameters are sent in the body, so they stay out of access logs."""
+        size = int(parameters.get("_count", BATCH_SIZE))
+        while True:
+            try:
+                return await self._search(type_, {**parameters, "_count": size}, until)
+            except MedmostError as error:
+                if (smaller := halved(size, error)) is None:
+                    raise
+                size = smaller
+
+    async def _search(self, type_: str, parameters: Parameters, until: float) -> list[Doc]:
         path = f"{self._root}/{type_}/_search"
-        body = urlencode({"_count": BATCH_SIZE, **parameters}).encode()
+        body = urlencode(parameters).encode()
         call = Call(
             operation="read",
             method="POST",
@@ -173,6 +187,7 @@ class FhirClient:
             until=until,
             body=body,
             content_type=FORM_CONTENT_TYPE,
+            record_depth=BUNDLE_DEPTH,
         )
         bundle = self._bundle(await self._http.call(call))
         found = bundle.resources(type_)
@@ -193,13 +208,29 @@ class FhirClient:
         return found
 
     async def history(self, path: str, parameters: Parameters, until: float) -> AsyncIterator[Doc]:
-        """Yield the entries of a history. Yield nothing if the server does not provide it."""
+        """Yield the entries of a history. Yield nothing if the server does not provide it.
+
+        If a page is too large, the history starts again with smaller pages, so entries can repeat.
+        """
+        while True:
+            try:
+                async for entry in self._history(path, parameters, until):
+                    yield entry
+                return
+            except MedmostError as error:
+                if (smaller := halved(int(parameters.get("_count", BATCH_SIZE)), error)) is None:
+                    raise
+                parameters = {**parameters, "_count": str(smaller)}
+
+    async def _history(self, path: str, parameters: Parameters, until: float) -> AsyncIterator[Doc]:
         path = f"{path}/_history"
         route = "/{type}/_history"
         response = await self._get(route, path + query(parameters), until, (200, 404, 405, 501, 400))
         bundle = self._bundle(response) if response.status == 200 else None
         links: set[str] = set()
+        empty_pages = EmptyPages(self.side)
         while bundle is not None:
+            empty_pages.count(len(bundle.entries))
             for entry in bundle.entries:
                 yield entry
             if bundle.next in links:
@@ -267,10 +298,20 @@ class FhirClient:
         self.last_date = time
         return time
 
-    async def _get(self, route: str, path: str, until: float, ok: tuple[int, ...]) -> SystemResponse:
+    async def _get(
+        self, route: str, path: str, until: float, ok: tuple[int, ...], record_depth: int = BUNDLE_DEPTH
+    ) -> SystemResponse:
         root = self._root
         return await self._http.call(
-            Call(operation="read", method="GET", route=root + route, path=root + path, until=until, ok=ok)
+            Call(
+                operation="read",
+                method="GET",
+                route=root + route,
+                path=root + path,
+                until=until,
+                ok=ok,
+                record_depth=record_depth,
+            )
         )
 
     def _bundle(self, response: SystemResponse) -> Bundle:
@@ -281,8 +322,12 @@ class FhirClient:
             )
         links = (link.get("url") for link in _objects(body.get("link")) if link.get("relation") == "next")
         next_link, total = next(links, None), body.get("total")
+        entries = _objects(body.get("entry"))
+        for entry in entries:
+            if isinstance(resource := entry.get("resource"), dict):
+                entry["resource"] = within_limits(resource)
         return Bundle(
-            _objects(body.get("entry")),
+            entries,
             next_link if isinstance(next_link, str) and next_link else None,
             total if isinstance(total, int) else None,
             self.time_of(response),

@@ -12,10 +12,11 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from medmost.domain.errors import Refused
+from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Doc
+from medmost.systems.adapter.paging.guards import EmptyPages, halved
 from medmost.systems.error_mapping import invalid_response_error
-from medmost.systems.fhir.client import Bundle, FhirClient, Parameters, member
+from medmost.systems.fhir.client import BATCH_SIZE, Bundle, FhirClient, Parameters, member
 from medmost.systems.fhir.datatypes import instant
 
 MAX_TRAVERSALS = 4
@@ -71,7 +72,23 @@ class Listing:
             seen = {key: stamp for key, stamp in seen.items() if stamp >= border - SECOND}
 
     async def _pages(self, type_: str, parameters: Parameters) -> AsyncIterator[tuple[Bundle, bool]]:
-        """Yield each page of a search, and whether another one follows."""
+        """Yield each page of a search, and whether another one follows.
+
+        If a page is too large, the search starts again with smaller pages, because a link has a fixed size.
+        """
+        empty_pages = EmptyPages(self._client.side)
+        while True:
+            try:
+                async for bundle, has_more in self._follow(type_, parameters):
+                    yield bundle, has_more
+                    empty_pages.count(len(bundle.resources(type_)))
+                return
+            except MedmostError as error:
+                if (smaller := halved(int(parameters.get("_count", BATCH_SIZE)), error)) is None:
+                    raise
+                parameters = {**parameters, "_count": smaller}
+
+    async def _follow(self, type_: str, parameters: Parameters) -> AsyncIterator[tuple[Bundle, bool]]:
         client, route = self._client, f"/{type_}"
         bundle = await client.page(route, parameters, self._deadline())
         received: set[tuple[str, str]] = set()

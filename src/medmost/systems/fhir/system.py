@@ -11,6 +11,7 @@ import msgspec
 import structlog
 
 from medmost.domain.errors import MedmostError, Refused, Stale
+from medmost.domain.held_records import HELD
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.definition.language import FhirOptions, SystemFile
 from medmost.systems.adapter.paths import path_reader
@@ -377,6 +378,10 @@ class FhirSystem(DescribedSystem):
         self, method: Any, kind: str, stored: Doc, body: Doc | None, key: str, until: float
     ) -> SystemResponse:
         """Update or delete a resource on the condition that its version is unchanged."""
+        if body is not None and HELD in stored:  # writing a placeholder back would delete members
+            raise rejection_error(
+                self.side, RemoteError("too-costly", "Ресурс превышает пределы medmost", None)
+            )
         words = self._system.delete if body is None else self._system.change
         ref, tag = str(stored["id"]), member(stored, "meta", "versionId")
         values = {"id": ref, "key": key, "version": tag, "tag": tag}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import ssl
 
@@ -9,16 +10,11 @@ import aiohttp
 import msgspec
 from yarl import URL
 
-from medmost.systems.http.network_errors import ConnectionProblem, diagnose_connection
-from medmost.systems.http.transport import LARGEST_BODY, HttpRequest, HttpResponse, NoResponse
+from medmost.domain.limits import MAX_RESPONSE_BYTES, MAX_SCANNED_BYTES
+from medmost.systems.http.network_errors import diagnose_connection
+from medmost.systems.http.record_filter import RecordFilter
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, ResponseTooLarge
 from medmost.systems.signing.certificates import read_authorities
-
-_TOO_LARGE = ConnectionProblem(
-    "MM-SYS-LOST",
-    f"ответ больше {LARGEST_BODY >> 20} МБ не читается: уменьшите page_size этой системы",
-    f"the response is larger than {LARGEST_BODY >> 20} MB: reduce page_size for this system",
-    arrived=True,
-)
 
 
 class ConnectionOptions(msgspec.Struct, frozen=True):
@@ -75,7 +71,8 @@ class AiohttpTransport:
                 proxy_headers=self._options.headers,
                 timeout=timeout,
             ) as response:
-                return HttpResponse(response.status, response.headers, await _read_body(response))
+                body = await _read_body(response, request.record_depth)
+                return HttpResponse(response.status, response.headers, body)
         except (
             aiohttp.ClientConnectorError,
             aiohttp.ConnectionTimeoutError,
@@ -109,13 +106,37 @@ class AiohttpTransport:
         return self._session
 
 
-async def _read_body(response: aiohttp.ClientResponse) -> bytes:
+async def _read_body(response: aiohttp.ClientResponse, record_depth: int | None) -> bytes:
     chunks: list[bytes] = []
     size = 0
     async for chunk in response.content.iter_any():
         size += len(chunk)
-        if size > LARGEST_BODY:
-            response.close()
-            raise NoResponse("body too large", arrived=True, obstacle=_TOO_LARGE)
         chunks.append(chunk)
+        if size > MAX_RESPONSE_BYTES:
+            body = None if record_depth is None else await _filtered(response, chunks, record_depth)
+            if body is None:
+                response.close()
+                raise ResponseTooLarge(max(response.content.total_bytes, response.content_length or 0))
+            return body
     return b"".join(chunks)
+
+
+async def _filtered(
+    response: aiohttp.ClientResponse, received: list[bytes], record_depth: int
+) -> bytes | None:
+    """Return the body without its oversized records, or None if it is still too large.
+
+    `received` contains the chunks that were already read. It is emptied to release their memory.
+    """
+    records, size = RecordFilter(record_depth), 0
+    received.reverse()
+    try:
+        while chunk := received.pop() if received else await response.content.readany():
+            records.feed(chunk)
+            size += len(chunk)
+            if records.size > MAX_RESPONSE_BYTES or size > MAX_SCANNED_BYTES:
+                return None
+            await asyncio.sleep(0)
+    except TimeoutError:  # a smaller page may arrive in time
+        return None
+    return records.result()

@@ -22,8 +22,9 @@ from medmost.systems import error_mapping
 from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import RemoteError
 from medmost.systems.http.limits import TASK_DEADLINE, CallLimits, Operation
+from medmost.systems.http.record_filter import parse_records
 from medmost.systems.http.tokens import TokenManager
-from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, Transport
+from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, ResponseTooLarge, Transport
 
 _log = logging.getLogger("medmost.systems")
 
@@ -54,6 +55,7 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
     body: bytes | None = None
     content_type: str = "application/json"
     ok: tuple[int, ...] = (200,)  # the statuses that the caller handles
+    record_depth: int | None = None  # see `HttpRequest.record_depth`
 
     @property
     def reads_one_record(self) -> bool:
@@ -68,6 +70,7 @@ class SystemResponse(msgspec.Struct, frozen=True):
     status: int
     headers: Mapping[str, str]
     body: bytes
+    record_depth: int | None = None  # see `HttpRequest.record_depth`
 
     def object(self) -> dict[str, Any]:
         """Return the body as a JSON object. Raise `Transient` (MM-SYS-PAGE) if it is anything else."""
@@ -80,7 +83,7 @@ class SystemResponse(msgspec.Struct, frozen=True):
 
     def object_or_list(self) -> dict[str, Any] | list[Any]:
         """Return the body as a JSON object or array. Raise `Transient` (MM-SYS-PAGE) otherwise."""
-        data = _decode_json(self.json())
+        data = _decode_json(self.json(), self.record_depth)
         if not isinstance(data, dict | list):
             raise error_mapping.invalid_response_error(
                 self.side, "the response contains malformed JSON", "ответ повреждён"
@@ -193,7 +196,7 @@ class HttpClient:
 
     def _is_session_expired(self, response: SystemResponse) -> bool:
         return self._response_rules is not None and self._response_rules.session_over(
-            response.status, _decode_json(response.body)
+            response.status, _decode_json(response.body, response.record_depth)
         )
 
     async def _await_token(self, token_request: Coroutine[Any, Any, str], until: float) -> str:
@@ -219,6 +222,9 @@ class HttpClient:
                 raise error_mapping.local_limit_error(self.side)
             try:
                 response = await self._transport(self._build_request(call, token, call.until - started))
+            except ResponseTooLarge as error:  # the system did respond, so this is not an outage
+                self._record_result(call, breaker, started, HttpResponse(200, {}, b""))
+                raise error_mapping.too_large_error(self.side, error.size) from None
             except NoResponse as error:
                 self._record_result(call, breaker, started, None)
                 if error.obstacle is not None:
@@ -231,7 +237,9 @@ class HttpClient:
                 raise
             self._record_result(call, breaker, started, response)
             self._check_environment(response)
-            return SystemResponse(self.side, response.status, response.headers, response.body)
+            return SystemResponse(
+                self.side, response.status, response.headers, response.body, call.record_depth
+            )
         finally:
             self.gate.leave()
 
@@ -257,6 +265,7 @@ class HttpClient:
             headers=headers,
             body=body,
             timeout=max(timeout, 0.05),
+            record_depth=call.record_depth,
         )
 
     def _record_result(
@@ -299,7 +308,9 @@ class HttpClient:
 
     def judged(self, call: Call, response: SystemResponse) -> SystemResponse:
         """Return the response if the caller can handle it. Otherwise, raise the corresponding error."""
-        failed = self._response_rules is not None and self._response_rules.failed(_decode_json(response.body))
+        failed = self._response_rules is not None and self._response_rules.failed(
+            _decode_json(response.body, response.record_depth)
+        )
         if response.status in call.ok and not failed:
             return response
         raise self._error_for(call, response)
@@ -333,10 +344,10 @@ def encode_json(value: Any) -> bytes:
     return orjson.dumps(value)
 
 
-def _decode_json(body: bytes) -> Any:
+def _decode_json(body: bytes, record_depth: int | None = None) -> Any:
     """Parse JSON, or return None if it is invalid. Ignore the byte order mark that Windows servers send."""
     body = body.removeprefix(codecs.BOM_UTF8)
     try:
-        return orjson.loads(body)
+        return parse_records(body, record_depth)
     except orjson.JSONDecodeError:
         return None

@@ -13,9 +13,6 @@ import msgspec
 if TYPE_CHECKING:  # this module imports aiohttp, which short commands avoid
     from medmost.systems.http.network_errors import ConnectionProblem
 
-LARGEST_BODY = 32 * 1024 * 1024
-"""The maximum response size in bytes. A page of 1,000 records is smaller than 5 MB."""
-
 
 class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
     method: str
@@ -23,6 +20,9 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
     headers: dict[str, str]
     body: bytes | None
     timeout: float  # the total timeout in seconds
+    # The number of objects and arrays that enclose a record in the response, if it contains records. An
+    # oversized record is then replaced with a placeholder (`record_filter`).
+    record_depth: int | None = None
 
 
 class HttpResponse(msgspec.Struct, frozen=True):
@@ -41,6 +41,14 @@ class NoResponse(Exception):
         super().__init__(cause)
         self.arrived = arrived
         self.obstacle = obstacle
+
+
+class ResponseTooLarge(NoResponse):
+    """The response exceeds `MAX_RESPONSE_BYTES`. `size` is a lower bound on its size in bytes."""
+
+    def __init__(self, size: int) -> None:
+        super().__init__("body too large", arrived=True)
+        self.size = size
 
 
 class Transport(Protocol):

@@ -7,7 +7,9 @@ from datetime import datetime
 
 import msgspec
 
+from medmost.domain.errors import MedmostError
 from medmost.domain.record import Observation
+from medmost.systems.adapter.paging.guards import halved
 from medmost.systems.adapter.paging.lists import ListPage, Lists, TimedRow, page_of
 from medmost.systems.adapter.paging.offset_scan import Fetch, Listing, Position, walk
 from medmost.systems.adapter.times import BEGINNING
@@ -37,7 +39,7 @@ class PagesByBorder:
         fetch = self._fetch(kind)
         position, number, deletes = self._position(cursor)
         if position.started is None and position.border is not None:
-            first = await fetch(position.border, 0, size)
+            first, size = await _first_page(fetch, position.border, size)
             if clock_step := lists.their_time.backward_jump(kind, first.time):
                 position = Position(border=position.border - clock_step)
                 deletes = position.border
@@ -65,9 +67,11 @@ class PagesByBorder:
         lists, config = self._lists, self._lists.words
 
         async def fetch(since: datetime | None, page: int, size: int) -> Listing:
-            one_row = page if size == 1 and isinstance(config.pages.size, int) else None
+            fixed_size = isinstance(config.pages.size, int)
+            one_row = page if size == 1 and fixed_size else None
+            size = lists.page_size if fixed_size else size
             if one_row is not None:  # the system has a fixed page size
-                page, size = page // lists.page_size, lists.page_size
+                page //= size
             values = {
                 "since": None if since in (None, BEGINNING) else lists.form.write(since),
                 "page": page + config.pages.first,
@@ -139,6 +143,17 @@ class PagesByBorder:
             return Position(border=None), 1, None
         position = Position(border=border, started=started, page=saved.page, row=saved.row, size=saved.size)
         return position, saved.number, deletes
+
+
+async def _first_page(fetch: Fetch, since: datetime, size: int) -> tuple[Listing, int]:
+    """Return the first page, and the largest page size at which it is not too large."""
+    while True:
+        try:
+            return await fetch(since, 0, size), size
+        except MedmostError as error:
+            if (smaller := halved(size, error)) is None:
+                raise
+            size = smaller
 
 
 def _primed(first: Listing, fetch: Fetch) -> Fetch:

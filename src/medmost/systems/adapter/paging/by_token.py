@@ -16,8 +16,10 @@ import msgspec
 
 from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import Observation
+from medmost.systems.adapter.paging.guards import EmptyPages, halved
 from medmost.systems.adapter.paging.lists import ListPage, Lists, page_of
 from medmost.systems.adapter.paths import path_reader
+from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.contract import Cursor, Page
 from medmost.systems.error_mapping import invalid_response_error, is_rejection
 
@@ -37,6 +39,7 @@ class _TokenCursor(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     since: str | None = None
     token: str | None = None
     started: str | None = None
+    size: int | None = None  # the page size that `token` belongs to, if it was reduced
 
 
 class PagesByToken:
@@ -45,6 +48,8 @@ class PagesByToken:
     def __init__(self, lists: Lists) -> None:
         self._lists = lists
         self._token = path_reader(lists.words.pages.at or "")
+        # Whether the request for the next page has a size. Otherwise, the first request determines it.
+        self._resizable = lists.words.pages.by != "link" and "size" in names_in_body(lists.words.next)
         # Kind -> the last page token that failed, and its number of consecutive failures.
         self._failures: dict[str, tuple[str, int]] = {}
 
@@ -56,16 +61,25 @@ class PagesByToken:
         A page token may expire after a day or a server restart, and each system reports this differently.
         Therefore any rejection of a request with a token restarts the cycle once, and a second rejection ends
         it. Repeated server errors (500) for one token count as a rejection.
+
+        If a page is too large, the size is halved for the rest of the cycle. It does not grow again, because
+        a token can be a page number.
         """
         lists, text = self._lists, self._lists.form.text
         start_time = lists.clock.monotonic()
         restarted = False
         since, token, started = self._start(cursor)
-        used_tokens = {token}
+        used_tokens, empty_pages = {token}, EmptyPages(lists.side)
+        size = (cursor or {}).get("size") or lists.page_size if token is not None else lists.page_size
         while True:
             try:
-                page, since = await self._next(kind, since, token, fresh=started is None)
+                page, since = await self._next(kind, since, token, size, fresh=started is None)
             except MedmostError as error:
+                if smaller := halved(size, error):
+                    size = smaller
+                    if not self._resizable:
+                        token, used_tokens = None, {None}
+                    continue
                 token_rejected = token is not None and (
                     is_rejection(error) or self._always_fails(kind, token, error)
                 )
@@ -87,7 +101,9 @@ class PagesByToken:
             used_tokens.add(after)
             token = after
             since_text = text(since) if since is not None else None
-            yield page_of(page.records, {"since": since_text, "token": token, "started": text(started)})
+            position: Cursor = {"since": since_text, "token": token, "started": text(started)}
+            yield page_of(page.records, position if size == lists.page_size else position | {"size": size})
+            empty_pages.count(len(page.rows))
 
     def _is_past(self, page: ListPage, started: datetime) -> bool:
         """Return whether the page extends past the cycle's start time. Always False for an unsorted list."""
@@ -109,24 +125,24 @@ class PagesByToken:
         return {"since": self._lists.form.text(at)}
 
     async def _next(
-        self, kind: str, since: datetime | None, token: str | None, *, fresh: bool
+        self, kind: str, since: datetime | None, token: str | None, size: int, *, fresh: bool
     ) -> tuple[ListPage, datetime | None]:
         """Return the next page and the cycle's lower bound, moved earlier if the server clock went back."""
-        page = await self._page(kind, since, token)
+        page = await self._page(kind, since, token, size)
         if (
             fresh
             and since is not None
             and (clock_step := self._lists.their_time.backward_jump(kind, page.time))
         ):
             since = since - clock_step
-            page = await self._page(kind, since, None)
+            page = await self._page(kind, since, None, size)
         return page, since
 
-    async def _page(self, kind: str, since: datetime | None, token: str | None) -> ListPage:
+    async def _page(self, kind: str, since: datetime | None, token: str | None, size: int) -> ListPage:
         lists, config = self._lists, self._lists.words
         values = {
             "since": lists.form.write(since) if since is not None else None,
-            "size": lists.page_size,
+            "size": size,
             "token": token,
         }
         if token is None:

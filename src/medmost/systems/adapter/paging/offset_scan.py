@@ -23,10 +23,13 @@ import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
+from medmost.systems.adapter.paging.guards import halved
 from medmost.systems.error_mapping import invalid_response_error, is_rejection
 
 MOST_RESTARTS = 100
 """The maximum number of restarts in one scan. More restarts mean that the list never stabilizes."""
+PAGES_BEFORE_GROWTH = 8
+"""The number of consecutive pages after which a reduced page size is doubled."""
 
 
 class Listing(msgspec.Struct, frozen=True):
@@ -68,18 +71,22 @@ async def walk(
     time, so that it terminates even on a busy list. Later changes belong to the next cycle.
 
     If the system rejects a page that no longer exists, the current timestamp is read again from its start,
-    once.
+    once. If a page is too large, the size is halved, and it grows again as the scan advances.
     """
+    full_size, pages_read = size, 0
     already_yielded: set[tuple[str, int]] = set()
     restarts = 0
     page_rejected = False
     while True:
+        # Page numbers are relative to this size.
+        page_size = min(position.size or size, size) if position.page else size
         try:
-            # Page numbers are relative to this size.
-            page_size = min(position.size or size, size) if position.page else size
             listing = await fetch(position.border, position.page, page_size)
             in_place = not position.page or await _in_place(fetch, position, listing.size)
         except MedmostError as error:
+            if smaller := halved(page_size, error):
+                size, pages_read = smaller, 0
+                continue
             if not position.page or page_rejected or not is_rejection(error):
                 raise
             page_rejected, position = True, msgspec.structs.replace(position, page=0, row=None)
@@ -100,7 +107,9 @@ async def walk(
         if after.done:
             return
         already_yielded = {(ref, version) for stamp, ref, version, _ in listing.rows if stamp == after.border}
-        position = after
+        position, pages_read = after, pages_read + 1
+        if pages_read % PAGES_BEFORE_GROWTH == 0:
+            size = min(2 * size, full_size)
 
 
 async def _in_place(fetch: Fetch, position: Position, size: int) -> bool:

@@ -9,6 +9,7 @@ from typing import Any
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.calls import Requests
 from medmost.systems.adapter.definition import language
+from medmost.systems.adapter.paging.guards import EmptyPages
 from medmost.systems.adapter.paths import holds, path_reader
 from medmost.systems.adapter.record import LAST_VERSION, RecordForm
 from medmost.systems.adapter.templates import names_in_body
@@ -59,6 +60,7 @@ class Tombstones:
         paths: set[str] = set()
         page = read = 0
         previous_rows: list[Any] = []
+        empty_pages = EmptyPages(requests.side)
         while True:
             values = {**values, "page": page + self._first, "offset": read + self._first}
             response = await requests.search(
@@ -84,6 +86,7 @@ class Tombstones:
                     requests.side, "the next page was read already", "следующая страница уже прочитана"
                 )
             paths.add(path)
+            empty_pages.count(len(rows))
 
     def _next(self, body: Doc) -> str | None:
         link = path_reader(self._config.next)(body) if self._config.next is not None else None

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from medmost import failures
+from medmost.domain.held_records import HELD, RECORD_FAILED
 from medmost.domain.record import Doc
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants, elements
@@ -43,6 +45,13 @@ def normalize(resource: Doc, graph: Graph) -> Normalized:
             record.unread += _unknown_modifiers(part, graph, f"{part.get('resourceType')}.")
     except UnreadableError as error:
         record.unread.append(error.path)
+    except Exception as error:
+        failures.report(error, "a FHIR resource cannot be normalized, holding it for review", RECORD_FAILED)
+        record.doc[HELD] = ["failed", 0]
+    for part in record.parts:
+        if HELD in part:
+            record.doc[HELD] = part[HELD]
+    record.withdrawn = record.withdrawn and HELD not in record.doc
     if record.unread:
         record.doc[ADDED] = {"unread": list(dict.fromkeys(record.unread))}
     return record

@@ -1,0 +1,66 @@
+"""Contain unexpected exceptions, so that one record or list cannot stop the others."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, TypeVar
+
+from medmost.domain.errors import MedmostError, Transient
+
+INTERNAL: Final = "MM-INTERNAL"
+Item = TypeVar("Item")
+Result = TypeVar("Result")
+
+
+def report(error: Exception, event: str, code: str, **context: object) -> None:
+    """Log an unexpected exception. Its message is omitted because it may quote patient data."""
+    import traceback
+
+    import structlog  # imported lazily, because it is slow to import
+
+    frames = [
+        f"{frame.filename.rpartition('/')[2]}:{frame.lineno} {frame.name}"
+        for frame in traceback.extract_tb(error.__traceback__, limit=-12)
+    ]
+    structlog.get_logger().error(event, code=code, error=type(error).__name__, at=frames, **context)
+
+
+def contained(error: Exception, event: str, **context: object) -> MedmostError:
+    """Return `error` if it is expected. Otherwise, log it and return an error that leads to a retry."""
+    if isinstance(error, MedmostError):
+        return error
+    report(error, event, INTERNAL, **context)
+    name = type(error).__name__
+    return Transient(
+        INTERNAL,
+        f"внутренняя ошибка ({name}): передайте в поддержку строку журнала работы с этим кодом",
+        f"an internal error occurred ({name}): send the log line that contains this code to support",
+    )
+
+
+async def in_halves(
+    items: Sequence[Item],
+    process: Callable[[Sequence[Item]], Awaitable[Result]],
+    on_failure: Callable[[Item, Exception], Awaitable[Result]],
+    expected: tuple[type[Exception], ...] = (MedmostError,),
+) -> list[Result]:
+    """Process a batch. After an unexpected exception, process each half until the failing items are alone.
+
+    `process` must have no effect if it raises an exception. Items are processed in order, and `expected`
+    exceptions propagate.
+
+    Returns:
+        The results of the successful `process` calls and of the `on_failure` calls, in order.
+    """
+    try:
+        return [await process(items)]
+    except expected:
+        raise
+    except Exception as error:
+        if not items:
+            raise
+        if len(items) == 1:
+            return [await on_failure(items[0], error)]
+    middle = len(items) // 2
+    first = await in_halves(items[:middle], process, on_failure, expected)
+    return first + await in_halves(items[middle:], process, on_failure, expected)

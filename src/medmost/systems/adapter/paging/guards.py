@@ -1,0 +1,30 @@
+"""Limits that apply to every kind of pagination: the size of a page and the number of empty pages."""
+
+from __future__ import annotations
+
+from medmost.domain.errors import MedmostError
+from medmost.domain.limits import MAX_EMPTY_PAGES
+from medmost.domain.record import Side
+from medmost.systems.error_mapping import RESPONSE_TOO_LARGE, invalid_response_error
+
+
+def halved(size: int, error: MedmostError) -> int | None:
+    """Return the page size for the next attempt, or None if a smaller page would not prevent `error`."""
+    return size // 2 if error.code == RESPONSE_TOO_LARGE and size > 1 else None
+
+
+class EmptyPages:
+    """A counter of consecutive empty pages. A list that only returns those would otherwise never end."""
+
+    def __init__(self, side: Side) -> None:
+        self._side, self._count = side, 0
+
+    def count(self, rows: int) -> None:
+        """Count a page with this number of rows. Raise Transient MM-SYS-PAGE if it exceeds the limit."""
+        self._count = 0 if rows else self._count + 1
+        if self._count > MAX_EMPTY_PAGES:
+            raise invalid_response_error(
+                self._side,
+                f"the list returned more than {MAX_EMPTY_PAGES} empty pages in a row",
+                f"список вернул больше {MAX_EMPTY_PAGES} пустых страниц подряд",
+            )

@@ -1,0 +1,75 @@
+"""Polling leases by system and kind, also next to a worker that uses one lease per system."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.database import Database
+from medmost.store.leader import LEASE_SECONDS, Leader, Leaders
+from medmost.store.poll_leases import PollLeases
+from support.memory.app import HandClock, town
+
+KINDS = ("policy", "slot", "visit", "result")
+
+
+@pytest.fixture(params=["sqlite", "postgresql"])
+async def database(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Database]:
+    server = None
+    if request.param == "postgresql":
+        server = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
+    async with town(tmp_path, database=server) as here:
+        yield here.database
+
+
+async def acquired(leases: PollLeases) -> list[str]:
+    return [kind for kind in KINDS if await leases.acquire(kind)]
+
+
+async def test_workers_share_the_kinds_of_one_system(database: Database) -> None:
+    clock = HandClock()
+    first, second = (Leaders(clock, name, database) for name in ("first", "second"))
+    first_leases, second_leases = (PollLeases(leaders, "emias", KINDS) for leaders in (first, second))
+    assert (await acquired(first_leases), await acquired(second_leases)) == ([*KINDS], [])
+    first.polling = second.polling = 2
+    await first_leases.release_surplus(busy={"result"})
+    assert await acquired(second_leases) == ["slot", "visit"]
+    assert await acquired(first_leases) == ["policy", "result"]
+    clock.at += LEASE_SECONDS + 1
+    second.polling = 1
+    assert (await acquired(second_leases), await acquired(first_leases)) == ([*KINDS], [])
+
+
+async def test_older_worker_and_newer_worker_never_poll_together(database: Database) -> None:
+    clock = HandClock()
+    older, newer = Leader(clock, "older", database, "poll.emias"), Leaders(clock, "newer", database)
+    leases = PollLeases(newer, "emias", KINDS)
+    assert await older.leads()
+    assert await acquired(leases) == []
+    clock.at += LEASE_SECONDS + 1
+    assert await acquired(leases) == [*KINDS]
+    assert not await database.write(older.holds)
+    for _ in range(3):
+        clock.at += LEASE_SECONDS - 1
+        await Leader.renew_all(newer._leaders.values(), database, clock.now())
+        assert not await older.leads()
+    await newer.give_up()
+    assert await older.leads()
+
+
+async def test_polling_workers_are_counted(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(database, "shared", True)
+    monkeypatch.setattr("medmost.store.leader.RENEW_INTERVAL_SECONDS", 0.01)
+    workers, stop = [Leaders(HandClock(), name, database) for name in ("a", "b", "c")], asyncio.Event()
+    keep = partial(Leaders.keep, stop=stop, delivers=True)
+    async with asyncio.timeout(30), asyncio.TaskGroup() as tasks:
+        for worker in workers:
+            tasks.create_task(keep(worker, polls=worker.holder != "c"))
+        while (workers[0].delivering, workers[0].polling) != (3, 2):
+            await asyncio.sleep(0.01)
+        stop.set()

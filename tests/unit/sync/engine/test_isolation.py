@@ -1,0 +1,301 @@
+"""One failing record or list does not stop the others, and nothing delays a shutdown."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import orjson
+import pytest
+from standardwebhooks import Webhook
+
+from medmost.domain.limits import MAX_DEPTH, MAX_EMPTY_PAGES
+from medmost.domain.record import Side
+from medmost.store.records import deliveries, pairs
+from medmost.sync.engine import engine
+from medmost.sync.inbound import ingest
+from medmost.sync.inbound.webhooks import Receiver
+from medmost.sync.outbound import claim, deliver, results
+from medmost.systems.contract import Cursor, Page, Write
+from support.memory.app import Town, mappings, town
+
+pytestmark = pytest.mark.usefixtures("contained_errors")
+E, G = Side.EMIAS, Side.GOSUSLUGI
+KIND = "organization"
+SECRET = "whsec_c2VjcmV0IGZvciB0aGUgdGVzdHMgb25seQ=="
+
+
+def add(here: Town, kind: str = KIND, count: int = 5) -> list[str]:
+    mapping = mappings()[kind]
+    fields = {rule.name: rule.example for rule in mapping.rule.fields}
+    key = mapping.kind.key[0]
+    docs = [mapping.write(E, fields | {key: f"{fields[key][:-1]}{n}"}, None) for n in range(count)]
+    return [here.emias.put(kind, doc) for doc in docs]
+
+
+async def problems(here: Town) -> dict[str | None, str]:
+    """Return the error code of each invalid EMIAS record."""
+
+    def read(tx: Any) -> dict[str | None, str]:
+        ids = [row[0] for row in tx.execute("SELECT id FROM pair WHERE state = 'invalid'")]
+        states = [row.pair.emias for row in pairs.by_ids(tx, here.context.cipher, ids).values()]
+        return {state.ref: state.problems[0].value_class for state in states}
+
+    return await here.database.read(read)
+
+
+async def dead_letters(here: Town) -> list[str]:
+    query = "SELECT reason FROM delivery WHERE state = 'dead'"
+    return await here.database.read(lambda tx: [row[0] for row in tx.execute(query)])
+
+
+def fail_if(monkeypatch: pytest.MonkeyPatch, owner: Any, name: str, condition: Callable[..., bool]) -> None:
+    original = getattr(owner, name)
+
+    def failing(*arguments: Any) -> Any:
+        if condition(*arguments):
+            raise ZeroDivisionError
+        return original(*arguments)
+
+    monkeypatch.setattr(owner, name, failing)
+
+
+def fail_ingestion(monkeypatch: pytest.MonkeyPatch, ref: str) -> None:
+    """Make the ingestion of one record fail, but not that of its placeholder."""
+    fail_if(
+        monkeypatch,
+        ingest,
+        "_ingest_with_correlation",
+        lambda _, record, __: record.observation.ref == ref and not record.reading.problems,
+    )
+
+
+async def until(condition: Callable[[], Awaitable[bool]]) -> None:
+    async with asyncio.timeout(30):
+        while not await condition():
+            await asyncio.sleep(0.01)
+
+
+@asynccontextmanager
+async def running(here: Town) -> AsyncIterator[None]:
+    stop = asyncio.Event()
+    task = asyncio.create_task(here.engine.run(stop))
+    try:
+        yield
+    finally:
+        stop.set()
+        await asyncio.wait_for(task, 30)
+
+
+# ---------------------------------------------------------------- inbound records
+async def test_deep_record_is_held_until_it_is_corrected(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        refs, nested = add(here), list[Any]()
+        for _ in range(MAX_DEPTH):
+            nested = [nested]
+        here.emias.edit(KIND, refs[2], extra=nested)
+        await here.settles()
+        assert await problems(here) == {refs[2]: "MM-RECORD-DEPTH"}
+        assert len(here.gosuslugi.refs(KIND)) == 4
+        here.emias.edit(KIND, refs[2], extra=nested[0][0])
+        await here.settles()
+        assert await here.states(KIND) == {"level": 5}
+
+
+async def test_oversized_record_is_held_with_its_size(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        refs = add(here)
+        await here.settles()
+        here.emias.edit(KIND, refs[0], extra="x" * (31 << 20), nameFull="Новое название")
+        await here.settles()
+        assert await problems(here) == {refs[0]: "MM-RECORD-SIZE, 31 MB"}
+        assert len(here.gosuslugi.written(KIND)) == 5
+
+
+async def test_exception_in_ingestion_holds_one_record(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with town(tmp_path) as here:
+        refs = add(here)
+        fail_ingestion(monkeypatch, refs[3])
+        await here.settles()
+        assert await problems(here) == {refs[3]: "MM-RECORD-FAILED"}
+        assert await here.states(KIND) == {"level": 4, "invalid": 1}
+        assert (await here.engine.pollers[E].poll_once(KIND)).read == 0
+
+
+async def test_exception_in_mapping_holds_one_record(tmp_path: Path) -> None:
+    class Unreadable(dict[str, Any]):
+        def __contains__(self, key: object) -> bool:
+            if key == "medmost":
+                raise ZeroDivisionError
+            return super().__contains__(key)
+
+    async with town(tmp_path) as here:
+        doc = here.emias.doc(KIND, add(here, count=1)[0])
+        reading = mappings()[KIND].read(E, Unreadable(doc))
+    assert [problem.value_class for problem in reading.problems] == ["MM-RECORD-FAILED"]
+    assert reading.fields == mappings()[KIND].read(E, doc).fields
+
+
+@pytest.mark.parametrize(
+    ("failing", "code", "read_again"), [(1, "MM-RECORD-FAILED", 0), (12, "MM-INTERNAL", 12)]
+)
+async def test_records_that_cannot_be_held_are_skipped_only_if_they_are_few(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failing: int, code: str, read_again: int
+) -> None:
+    async with town(tmp_path) as here:
+        refs = (add(here, count=6) + add(here, count=6))[:failing]
+        with monkeypatch.context() as patch:
+            fail_if(patch, ingest, "_ingest_with_correlation", lambda _, one, __: one.observation.ref in refs)
+            error = (await here.engine.pollers[E].poll_once(KIND)).error
+        assert error is not None
+        assert error.code == code
+        assert (await here.engine.pollers[E].poll_once(KIND)).read == read_again
+
+
+async def test_exception_in_one_webhook_affects_no_other(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with town(tmp_path) as here:
+        refs = add(here)
+        fail_ingestion(monkeypatch, refs[3])
+        receiver = Receiver(here.context, here.database, here.emias, here.engine.wakeup, SECRET)
+
+        async def post(ref: str) -> str:
+            body, now = orjson.dumps({"collection": "organizations", "id": ref}), datetime.now(UTC)
+            signature = Webhook(SECRET).sign(ref, now, body.decode())
+            timestamp = str(int(now.timestamp()))
+            headers = {"webhook-id": ref, "webhook-timestamp": timestamp, "webhook-signature": signature}
+            return await receiver.take(headers, body)
+
+        assert await asyncio.gather(*map(post, refs)) == ["accepted"] * 5
+        assert await here.states(KIND) == {"behind": 4, "invalid": 1}
+
+
+# ---------------------------------------------------------------- deliveries
+@pytest.mark.parametrize(("module", "name"), [(claim, "_prepare_write"), (results, "_handle_success")])
+async def test_exception_in_one_delivery_makes_a_dead_letter(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, module: Any, name: str
+) -> None:
+    async with town(tmp_path) as here:
+        add(here)
+        await here.engine.poll_once()
+        pair = await here.database.read(lambda tx: tx.execute("SELECT MIN(id) + 2 FROM pair").fetchone()[0])
+        fail_if(monkeypatch, module, name, lambda _, row, *__: row.pair.id == pair)
+        await here.engine.run_until_idle(1.0)
+        assert await dead_letters(here) == ["MM-RECORD-FAILED"]
+        assert await here.states(KIND) == {"level": 4, "behind": 1}
+
+
+async def test_write_that_raised_an_exception_is_not_repeated(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        add(here)
+        write = here.gosuslugi.write
+
+        async def failing(request: Write) -> Any:
+            response = await write(request)
+            if len(here.gosuslugi.refs(KIND)) == 3:
+                raise KeyError
+            return response
+
+        here.gosuslugi.write = failing  # type: ignore[method-assign, assignment]  # fails after one write
+        await here.engine.poll_once()
+        await here.engine.run_until_idle(1.0)
+        assert await dead_letters(here) == ["MM-RECORD-FAILED"]
+        await here.database.write(lambda tx: tx.execute("UPDATE delivery SET state = 'due'"))
+        await here.engine.run_until_idle(1.0)
+        assert (await here.states(KIND), len(here.gosuslugi.written(KIND))) == ({"level": 5}, 5)
+
+
+# ---------------------------------------------------------------- lists
+def replace_list(here: Town, kind: str, pages: Callable[[], AsyncIterator[Page]]) -> None:
+    changes = here.emias.changes
+
+    def replaced(name: str, cursor: Cursor | None) -> AsyncIterator[Page]:
+        return pages() if name == kind else changes(name, cursor)
+
+    here.emias.changes = replaced  # type: ignore[method-assign, assignment]  # replaces one list
+
+
+async def test_exception_in_one_list_does_not_stop_the_others(tmp_path: Path) -> None:
+    async def broken() -> AsyncIterator[Page]:
+        yield Page((), {})
+        raise KeyError
+
+    async with town(tmp_path) as here:
+        add(here, "policy", 1)
+        replace_list(here, KIND, broken)
+        polled = await here.engine.poll_once()
+        assert {key: one.error.code for key, one in polled.items() if one.error} == {(E, KIND): "MM-INTERNAL"}
+        assert (polled[E, "policy"].new, here.engine.reachable[E]) == (1, True)
+
+
+async def test_empty_pages_end_the_cycle(tmp_path: Path) -> None:
+    async def empty() -> AsyncIterator[Page]:
+        for number in range(2 * MAX_EMPTY_PAGES):
+            yield Page((), {"token": number})
+
+    async with town(tmp_path) as here:
+        replace_list(here, KIND, empty)
+        error = (await here.engine.pollers[E].poll_once(KIND)).error
+        assert error is not None
+        assert "more than 1000 empty pages" in error.en
+
+
+async def test_endless_list_delays_neither_other_kinds_nor_the_shutdown(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def endless() -> AsyncIterator[Page]:
+        while True:
+            yield Page((), {}, unchanged=1)
+
+    monkeypatch.setattr(engine, "READ_GRACE_SECONDS", 0.01)
+    monkeypatch.setattr("medmost.sync.engine.lists.HEAD_START_SECONDS", 3600)
+    async with town(tmp_path) as here:
+        add(here, "policy", 1)
+        replace_list(here, KIND, endless)
+
+        async def delivered() -> bool:
+            return await here.states("policy") == {"level": 1}
+
+        async with running(here):
+            await until(delivered)
+
+
+async def test_shutdown_abandons_hanging_requests_without_duplicates(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(engine, "READ_GRACE_SECONDS", 0.01)
+    monkeypatch.setattr(deliver, "DRAIN_SECONDS", 0.01)
+    async with town(tmp_path) as here:
+        add(here)
+        await here.engine.poll_once()
+        write = here.gosuslugi.write
+
+        async def hang(*_: Any) -> Any:
+            await asyncio.Event().wait()
+
+        async def apply_and_hang(request: Write) -> Any:
+            await write(request)
+            await hang()
+
+        async def all_applied() -> bool:
+            return len(here.gosuslugi.refs(KIND)) == 5
+
+        async def hanging_list(*_: Any) -> AsyncIterator[Page]:
+            yield await hang()
+
+        with monkeypatch.context() as patch:
+            patch.setattr(here.gosuslugi, "write", apply_and_hang)
+            patch.setattr(here.gosuslugi, "probe", hang)
+            patch.setattr(here.gosuslugi, "changes", hanging_list)
+            async with running(here):
+                await until(all_applied)
+        assert await here.database.write(deliveries.release_in_flight) == 5
+        await here.engine.run_until_idle(1.0)
+        assert (await here.states(KIND), len(here.gosuslugi.written(KIND))) == ({"level": 5}, 5)

@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from medmost.domain.errors import Fatal
-from medmost.files.access import invalid_character_hint, reason
+from medmost.files.access import invalid_character_hint, parse_toml, read_limited_text, reason
 
 Key = tuple[str | int, ...]
 """The path to a value, made up of table names, keys and list indexes."""
@@ -59,8 +59,8 @@ class Source:
         self.lines: dict[Key, int] = {}
         text = ""
         try:
-            text = path.read_text(encoding="utf-8-sig")
-            self.values = tomllib.loads(text)
+            text = read_limited_text(path)
+            self.values = parse_toml(text)
             self.lines = key_lines(text)
         except tomllib.TOMLDecodeError as error:
             position = _SYNTAX_POSITION.search(str(error))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import tomllib
 from collections.abc import Iterator, Mapping
 from functools import reduce
 from pathlib import Path
@@ -11,6 +10,7 @@ from pathlib import Path
 from medmost.config.settings import Config
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
+from medmost.files.access import parse_toml, read_limited_text
 from medmost.files.validation import combine_errors
 from medmost.i18n.system_titles import set_system_titles
 from medmost.mapping.compiler import KindMapping
@@ -43,7 +43,7 @@ def systems_in(folder: Path) -> dict[Side, SystemFile]:
     This allows mappings to be validated without a valid configuration.
     """
     try:
-        tables = tomllib.loads((folder / "systems.toml").read_text(encoding="utf-8"))
+        tables = parse_toml(read_limited_text(folder / "systems.toml"))
     except (OSError, ValueError):
         tables = {}
     names = {}

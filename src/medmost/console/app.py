@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import parse_qs
 
+import orjson
 from litestar import Litestar
 from litestar.datastructures import CacheControlHeader, MutableScopeHeaders, State
 from litestar.di import Provide
@@ -22,12 +23,13 @@ from medmost.auth.roles import Right, SignedInUser
 from medmost.console import routes
 from medmost.console.error_handlers import on_http, on_medmost, on_other, on_recursion
 from medmost.console.soap import soap_routes
-from medmost.domain.errors import MedmostError
+from medmost.domain.errors import Fatal, MedmostError
+from medmost.domain.limits import MAX_DEPTH, MAX_REQUEST_BYTES, is_too_deep
 from medmost.features.citizen import views as citizen
 from medmost.operations.base import Answer, Request, WriteOperation
 from medmost.operations.conditions import Conditions
 from medmost.operations.discovery import modules_of
-from medmost.web.guards import WebRequest, check_origin, guard, language_cookie, optional_user
+from medmost.web.guards import SAFE_METHODS, WebRequest, check_origin, guard, language_cookie, optional_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.proxies import TrustedProxies
 from medmost.web.rendering import STATIC
@@ -70,6 +72,21 @@ def ports_for(user: SignedInUser | None, ports: ConsolePorts) -> ConsolePorts:
     return replace(ports, run=run)
 
 
+async def _check_depth(request: WebRequest) -> None:
+    """Reject an API request whose JSON is nested too deeply to be processed."""
+    if request.url.path.startswith("/api/") and request.method not in SAFE_METHODS:
+        try:
+            too_deep = is_too_deep(orjson.loads(await request.body()))
+        except orjson.JSONDecodeError as error:  # the route reports other errors
+            too_deep = "depth" in error.msg or "recursion" in error.msg
+        if too_deep:
+            raise Fatal(
+                "MM-WEB-REQUEST",
+                f"Вложенность запроса больше {MAX_DEPTH} уровней",
+                f"the request is nested more than {MAX_DEPTH} levels deep",
+            )
+
+
 def make_console(ports: ConsolePorts) -> Litestar:
     """Create the application. Each route declares its required permission in `opt` (see `web.guards`)."""
     static = create_static_files_router(
@@ -93,6 +110,7 @@ def make_console(ports: ConsolePorts) -> Litestar:
     async def before_request(request: WebRequest) -> None:
         """Check the origin, and refresh the data for the banners and the menu before a page is rendered."""
         await check_origin(request)
+        await _check_depth(request)
         handler = request.route_handler
         if optional_user(request) and not handler.include_in_schema and not handler.opt.get("by_itself"):
             request.app.state.conditions = await ports.conditions()
@@ -102,6 +120,7 @@ def make_console(ports: ConsolePorts) -> Litestar:
         dependencies={"ports": Provide(provide_ports, sync_to_thread=False)},
         guards=[guard],
         before_request=before_request,
+        request_max_body_size=MAX_REQUEST_BYTES,
         before_send=[_add_response_headers],
         state=State(
             {

@@ -11,15 +11,13 @@ from litestar.openapi import ResponseSpec
 from litestar.params import FromPath
 
 from medmost.console.error_handlers import default_problem
+from medmost.domain.limits import MAX_MESSAGE_BYTES
 from medmost.domain.record import Side
 from medmost.features.status.schemas import Status
 from medmost.metrics import CONTENT_TYPE
 from medmost.web.params import OPEN, Ports
 from medmost.web.ports import maybe_await
 from medmost.web.responses import PROBLEM_JSON, ProblemDetails
-
-MAX_WEBHOOK_BYTES = 1_000_000
-
 
 METRICS_MEDIA_TYPE = CONTENT_TYPE.partition("; charset")[0]
 """The metrics media type without its charset, which Litestar adds to text responses automatically."""
@@ -80,7 +78,7 @@ async def status(ports: Ports) -> dict[str, Any]:
     security=[],
     tags=["webhooks"],
     summary="Receive a change notification signed according to Standard Webhooks",
-    request_max_body_size=MAX_WEBHOOK_BYTES,
+    request_max_body_size=MAX_MESSAGE_BYTES,
     status_code=200,
     response_headers=[ResponseHeader(name="cache-control", value="no-store")],
     responses={

@@ -36,7 +36,11 @@ _ERRORS_BY_STATUS: Final[dict[int, tuple[str, str, str]]] = {
         "Этот адрес отвечает на другой метод.",
         "This method is not allowed at this address.",
     ),
-    413: ("MM-WEB-TOO-LARGE", "Тело запроса больше 1 МБ.", "The body is larger than 1 MB."),
+    413: (
+        "MM-WEB-TOO-LARGE",
+        "Тело запроса слишком велико: предел — 1 МБ для вебхуков и SOAP, 10 МБ для остальных запросов.",
+        "The body is too large: the limit is 1 MB for webhooks and SOAP, and 10 MB for other requests.",
+    ),
     500: (
         "MM-WEB-INTERNAL",
         "Внутренняя ошибка: подробности в журнале работы.",

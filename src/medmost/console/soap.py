@@ -8,12 +8,11 @@ from typing import Any
 from litestar import Request, Response, get, post
 from litestar.handlers import HTTPRouteHandler
 
+from medmost.domain.limits import MAX_MESSAGE_BYTES
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from medmost.web.guards import client_address
 from medmost.web.params import OPEN
 from medmost.web.ports import SoapHandler
-
-MAX_REQUEST_BYTES = 1_000_000
 
 
 def soap_routes(path: str, door: SoapHandler) -> list[HTTPRouteHandler]:
@@ -28,7 +27,7 @@ def soap_routes(path: str, door: SoapHandler) -> list[HTTPRouteHandler]:
             await door(IncomingCall({}, b"", client_address(request), asyncio.Event(), wsdl_for=url))
         )
 
-    @post(path, opt=OPEN, request_max_body_size=MAX_REQUEST_BYTES, status_code=200, include_in_schema=False)
+    @post(path, opt=OPEN, request_max_body_size=MAX_MESSAGE_BYTES, status_code=200, include_in_schema=False)
     async def soap(request: Request[Any, Any, Any]) -> Response[bytes]:
         headers = {name.lower(): value for name, value in request.headers.items()}
         body, disconnected = await request.body(), asyncio.Event()

@@ -11,7 +11,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from medmost.domain.limits import MAX_DEPTH, MAX_RECORD_BYTES, megabytes
+from medmost.domain.limits import MAX_DEPTH, MAX_RECORD_BYTES, is_too_deep, megabytes
 from medmost.domain.record import Doc, Observation, Problem
 
 HELD: Final = "medmost:held"
@@ -73,18 +73,3 @@ def _excess(doc: Doc, max_bytes: int) -> tuple[Reason | None, int]:
     if encoded.count(b"{") + encoded.count(b"[") > MAX_DEPTH and is_too_deep(doc):
         return "too_deep", size
     return None, size
-
-
-def is_too_deep(value: Any) -> bool:
-    """Return whether a decoded JSON value has more than `MAX_DEPTH` levels of objects and arrays."""
-    level = [value] if isinstance(value, dict | list) else []
-    for _ in range(MAX_DEPTH):
-        level = [
-            child
-            for parent in level
-            for child in (parent.values() if isinstance(parent, dict) else parent)
-            if isinstance(child, dict | list)
-        ]
-        if not level:
-            return False
-    return True

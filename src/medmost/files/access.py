@@ -7,15 +7,59 @@ import errno
 import os
 import pwd
 import shlex
+import tomllib
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from medmost.domain.errors import Fatal
+from medmost.domain.limits import MAX_DEPTH, MAX_FILE_BYTES, MB, is_too_deep, megabytes
 
 Texts = tuple[str, str]
 """A message in Russian and English."""
 SQLITE_SUFFIXES: Final = ("", "-wal", "-shm")
 """The suffixes of the files that form an SQLite database. All of them must be accessible."""
+
+
+class FileTooLarge(OSError):
+    """A file that exceeds a size limit. `reason` describes it like any other error of a file."""
+
+    def __init__(self, path: Path, max_bytes: int) -> None:
+        super().__init__(errno.EFBIG, f"> {megabytes(max_bytes)}", str(path))
+        self.max_bytes = max_bytes
+
+
+def read_limited(path: Path, max_bytes: int = MAX_FILE_BYTES) -> bytes:
+    """Return the content of a file or a pipe. Raise `FileTooLarge` if it has more than `max_bytes` bytes."""
+    chunks: list[bytes] = []
+    with path.open("rb") as file:
+        declared, size = os.fstat(file.fileno()).st_size, 0
+        while max(declared, size) <= max_bytes:
+            if not (chunk := file.read(MB)):
+                return b"".join(chunks)
+            chunks.append(chunk)
+            size += len(chunk)
+    raise FileTooLarge(path, max_bytes)
+
+
+def read_limited_text(path: Path, max_bytes: int = MAX_FILE_BYTES) -> str:
+    """Return the text of a UTF-8 file, without a byte order mark and with normalized line endings."""
+    return read_limited(path, max_bytes).decode("utf-8-sig").replace("\r\n", "\n").replace("\r", "\n")
+
+
+def parse_toml(text: str) -> dict[str, Any]:
+    """Parse TOML. Excessive nesting raises `TOMLDecodeError`, like any other invalid input."""
+    try:
+        values = tomllib.loads(text)
+    except RecursionError:
+        values = None
+    if values is None or is_too_deep(values):
+        raise _TomlTooDeep
+    return values
+
+
+class _TomlTooDeep(tomllib.TOMLDecodeError):
+    def __init__(self) -> None:  # the arguments of the base class differ between Python versions
+        ValueError.__init__(self, f"nested more than {MAX_DEPTH} levels deep")
 
 
 def invalid_character_hint(text: str, *, tabs: bool = False) -> Texts:
@@ -47,6 +91,11 @@ def reason(path: Path, error: Exception, *, ours: bool = False) -> Texts:
         ours: Whether the file belongs to this installation. Changing the owner is only suggested if it does.
     """
     error_number = error.errno if isinstance(error, OSError) else None
+    if isinstance(error, FileTooLarge):
+        return (
+            f"{path}: файл больше допустимых {megabytes(error.max_bytes, 'ru')}",
+            f"{path} is larger than the limit of {megabytes(error.max_bytes)}",
+        )
     if error_number == errno.ENOSPC:
         return f"{path}: на диске нет места", f"{path}: no space is left on the disk"
     blocking_file = next((parent for parent in path.parents if os.path.isfile(parent)), None)  # noqa: PTH113  # must not raise for an inaccessible directory

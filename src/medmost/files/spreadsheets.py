@@ -2,40 +2,33 @@
 
 from __future__ import annotations
 
-import codecs
-import csv
 import io
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import date, datetime, time
+from functools import partial
+from itertools import filterfalse, islice
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
+from medmost.domain.limits import MAX_TABLE_BYTES, MAX_TABLE_COLUMNS
+from medmost.files.access import FileTooLarge, read_limited
+from medmost.files.csv_stream import Opener, TextTable
+from medmost.files.csv_stream import decoded as decoded  # noqa: PLC0414  # public re-export
+from medmost.files.table_errors import TableError as TableError  # noqa: PLC0414  # public re-export
+from medmost.files.table_errors import too_many_columns
+
 NameOf = Callable[[str], str | None]
 """A function that maps a column header to the caller's name for it, or to None if it is unknown."""
 
-_DELIMITERS: Final = (";", ",", "\t", "|")
 _WORKBOOKS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 """File signatures of ZIP archives (.xlsx, .ods) and compound files (.xls or password-protected)."""
-_MARKS: Final = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
-_CODE_PAGES: Final = ("utf-8", "cp1251", "cp866", "mac_cyrillic")
-_RUSSIAN: Final = re.compile(r"[А-Яа-яЁё№«»–—\u00a0]")
-_FOREIGN: Final = re.compile(r"[^\x00-\x7fА-Яа-яЁё№«»–—\u00a0]")
-_CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")
-_CONTROLS_OF_TEXT: Final = 0.05
-"""The largest share of control characters in a text file. Exports often contain a few stray ones."""
-_SEPARATOR_LINE: Final = re.compile(r'"?sep=(.)"?\r?\n?', re.IGNORECASE)
 _HEAD_WITHIN: Final = 30
 """The number of rows to search for the header, which may follow a title and notes."""
+_MAX_HEADER_CHARACTERS: Final = 1000
 _ERROR_VALUE: Final = re.compile(
     r"#(?:Н/Д|N/A|(?:ДЕЛ|DIV)/0!?|(?:ИМЯ|NAME)\??"
     r"|(?:ССЫЛКА|ЗНАЧ|ЧИСЛО|ПУСТО|ПЕРЕНОС|ВЫЧИСЛ|ОШИБКА|REF|VALUE|NUM|NULL|SPILL|CALC|ERROR)!"
@@ -55,15 +48,6 @@ _EXPONENT: Final = re.compile(r"\d(?:[.,]\d+)?[EЕ]\+\d+", re.IGNORECASE)
 _DIGIT_GROUPS: Final = re.compile(r"[1-9]\d{0,2}(?:[\s,]\d{3})+(?:[.,]0+)?")
 
 
-class TableError(Exception):
-    """An invalid table file. The message is in Russian and English and includes the line number if known."""
-
-    def __init__(self, ru: str, en: str, line: int | None = None) -> None:
-        super().__init__(en)
-        self.ru = ru if line is None else f"строка {line}: {ru}"
-        self.en = en if line is None else f"line {line}: {en}"
-
-
 class Line(msgspec.Struct, frozen=True):
     """A row, with the number of the line on which it starts in the file or sheet."""
 
@@ -73,11 +57,24 @@ class Line(msgspec.Struct, frozen=True):
     """The row is hidden in its workbook, by a filter or by hand."""
 
 
+class Lines:
+    """Rows that are read from their file again for each iteration."""
+
+    def __init__(self, read: Callable[[], Iterator[Line]]) -> None:
+        self._read = read
+
+    def __iter__(self) -> Iterator[Line]:
+        return self._read()
+
+    def __bool__(self) -> bool:
+        return next(self._read(), None) is not None
+
+
 class Sheet(msgspec.Struct, frozen=True):
     """The non-empty rows of a worksheet. A text file is one sheet without a name."""
 
     name: str
-    lines: list[Line]
+    lines: Iterable[Line]
     hidden: bool = False
 
 
@@ -87,7 +84,7 @@ class Table(msgspec.Struct, frozen=True):
     head: Line
     columns: dict[str, int]
     unknown: list[str]
-    lines: list[Line]
+    lines: Iterable[Line]
     sheet: str = ""
     other_sheets: list[Sheet] = []
     """The other non-empty sheets of the workbook. The caller must read them or report them."""
@@ -104,17 +101,25 @@ class Table(msgspec.Struct, frozen=True):
 
 
 def read_table(file: Path, name_of: NameOf, needed: Sequence[str], remark: str | None = None) -> Table:
-    """Read the table in a file, finding the columns that `name_of` recognizes in any order.
+    """Read a table into memory. The arguments and exceptions are those of `stream_table`."""
+    table = stream_table(file, name_of, needed, remark)
+    return msgspec.structs.replace(table, lines=list(table.lines))
 
-    Any title above the header is skipped, as are rows that start with `remark`.
+
+def stream_table(file: Path, name_of: NameOf, needed: Sequence[str], remark: str | None = None) -> Table:
+    """Validate the header of the table in a file, finding the columns that `name_of` recognizes in any order.
+
+    Any title above the header is skipped, as are rows that start with `remark`. The rows are read when
+    `lines` is iterated, which can raise the same exceptions.
 
     Raises:
-        OSError: The file cannot be read.
-        TableError: The file is not a table, a required column is missing, or a column is duplicated.
+        OSError: The file cannot be read, or it is too large.
+        TableError: The file is not a table or exceeds a limit, or a column is missing or duplicated.
     """
-    body = file.read_bytes()
-    workbook = body.startswith(_WORKBOOKS)
-    sheets = _sheets(body) if workbook else [Sheet("", lines) for lines in _readings(decoded(body))]
+    open_file = _opener(file)
+    with open_file() as stream:
+        workbook = stream.read(4).startswith(_WORKBOOKS)
+    sheets = _sheets(open_file) if workbook else _readings(TextTable(open_file))
     if remark is not None:
         sheets = [_without_remarks(sheet, remark) for sheet in sheets]
     sheets = [sheet for sheet in sheets if sheet.lines]
@@ -133,8 +138,18 @@ def read_table(file: Path, name_of: NameOf, needed: Sequence[str], remark: str |
 def table_of(sheet: Sheet, name_of: NameOf, needed: Sequence[str]) -> Table:
     """Return the table on a sheet. Raise `TableError` if a needed column is missing or repeated."""
     position, _ = _head(sheet.lines, name_of)
-    table = _table(sheet.lines[position], sheet.lines[position + 1 :], name_of, needed)
+    head = next(islice(sheet.lines, position, None))
+    table = _table(head, Lines(lambda: islice(sheet.lines, position + 1, None)), name_of, needed)
     return msgspec.structs.replace(table, sheet=sheet.name)
+
+
+def _opener(file: Path) -> Opener:
+    """Check the size of a file, and return a function that opens it. A pipe is read into memory."""
+    if not file.is_file():
+        return partial(io.BytesIO, read_limited(file, MAX_TABLE_BYTES))
+    if file.stat().st_size > MAX_TABLE_BYTES:
+        raise FileTooLarge(file, MAX_TABLE_BYTES)
+    return lambda: file.open("rb")
 
 
 def _without_remarks(sheet: Sheet, remark: str) -> Sheet:
@@ -144,7 +159,7 @@ def _without_remarks(sheet: Sheet, remark: str) -> Sheet:
         first = line.cells[0]
         return first.startswith(remark) and not (is_error_value(first) and any(line.cells[1:]))
 
-    return msgspec.structs.replace(sheet, lines=[line for line in sheet.lines if not is_remark(line)])
+    return msgspec.structs.replace(sheet, lines=Lines(lambda: filterfalse(is_remark, sheet.lines)))
 
 
 def is_error_value(cell: str) -> bool:
@@ -176,16 +191,21 @@ def plain_name(cell: str) -> str:
 
 
 # ---------------------------------------------------------------- header
-def _head(lines: Sequence[Line], name_of: NameOf) -> tuple[int, int]:
+def _head(lines: Iterable[Line], name_of: NameOf) -> tuple[int, int]:
     """Return the index of the first row with the most recognized column names, and their number."""
-    known = [len({name for cell in line.cells if (name := name_of(cell))}) for line in lines[:_HEAD_WITHIN]]
+    known = [len({*filter(None, _names(line, name_of))}) for line in islice(lines, _HEAD_WITHIN)]
     most = max(known, default=0)
     return (known.index(most) if known else 0), most
 
 
+def _names(line: Line, name_of: NameOf) -> list[str | None]:
+    cells = line.cells[:MAX_TABLE_COLUMNS]
+    return [name_of(cell) if len(cell) <= _MAX_HEADER_CHARACTERS else None for cell in cells]
+
+
 def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[str]) -> Table:
-    head = Line(head.number, _without_end(head.cells, 0))
-    names = [name_of(cell) for cell in head.cells]
+    head = _trimmed(head, 0)
+    names = _names(head, name_of)
     for name, times in Counter(names).items():
         if name is not None and times > 1:
             duplicates = ", ".join(
@@ -197,7 +217,9 @@ def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[
             )
             raise TableError(ru, en, head.number)
     unknown = [
-        cell.strip() for cell, name in zip(head.cells, names, strict=True) if name is None and cell.strip()
+        cell.strip()[:_MAX_HEADER_CHARACTERS]
+        for cell, name in zip(head.cells, names, strict=True)
+        if name is None and cell.strip()
     ]
     for name in needed:
         if name not in names:
@@ -207,89 +229,35 @@ def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[
         head=head,
         columns={name: place for place, name in enumerate(names) if name is not None},
         unknown=unknown,
-        lines=[Line(line.number, _without_end(line.cells, len(head.cells)), line.hidden) for line in lines],
+        lines=Lines(lambda: (_trimmed(line, len(head.cells)) for line in lines)),
     )
 
 
-def _without_end(cells: list[str], least: int) -> list[str]:
-    """Remove trailing empty cells, but retain at least `least` cells."""
-    end = len(cells)
-    while end > least and not cells[end - 1].strip():
+def _trimmed(line: Line, min_cells: int) -> Line:
+    """Remove trailing empty cells, but retain at least `min_cells` cells."""
+    cells, end = line.cells, len(line.cells)
+    while end > min_cells and not cells[end - 1].strip():
         end -= 1
-    return cells[:end]
+    if end > MAX_TABLE_COLUMNS:
+        raise too_many_columns(line.number)
+    return line if end == len(cells) else Line(line.number, cells[:end], line.hidden)
 
 
 # ---------------------------------------------------------------- text
-def decoded(body: bytes) -> str:
-    """Detect a file's encoding and return its text. Raise `TableError` if it is not a text file."""
-    encoding = next((name for mark, name in _MARKS if body.startswith(mark)), None) or _guessed(body)
-    try:
-        text = body.decode(encoding)
-    except UnicodeDecodeError as error:
-        raise _no_table() from error
-    plain, controls = _CONTROL.subn(" ", text)
-    if controls > max(1, _CONTROLS_OF_TEXT * len(text)):
-        raise _no_table()
-    return plain
+def _readings(text: TextTable) -> list[Sheet]:
+    """Return one sheet for each candidate delimiter."""
 
+    def lines(delimiter: str) -> Iterator[Line]:
+        return (Line(number, cells) for number, cells in text.rows(delimiter) if any(map(str.strip, cells)))
 
-def _guessed(body: bytes) -> str:
-    """Return the most likely encoding of text that has no byte order mark."""
-    zeros = (body[:1000:2].count(0), body[1:1000:2].count(0))
-    if max(zeros) > len(body[:1000]) // 8:
-        return "utf-16-be" if zeros[0] > zeros[1] else "utf-16-le"
-    try:
-        body.decode("utf-8")
-    except UnicodeDecodeError:
-        return max(_CODE_PAGES, key=lambda name: _likeness(body.decode(name, "replace")))
-    return "utf-8"
-
-
-def _likeness(text: str) -> int:
-    """Return the number of Russian characters minus the number of other non-ASCII characters."""
-    return len(_RUSSIAN.findall(text)) - len(_FOREIGN.findall(text))
-
-
-def _no_table() -> TableError:
-    return TableError(
-        "это не таблица: сохраните её как .xlsx или CSV", "this is no table: save it as .xlsx or CSV"
-    )
-
-
-def _readings(text: str) -> Iterator[list[Line]]:
-    """Yield the text parsed with each candidate delimiter, or only the one that a `sep=;` line specifies."""
-    lines = list(io.StringIO(text, newline=""))
-    declared = _SEPARATOR_LINE.fullmatch(lines[0]) if lines else None
-    for delimiter in (declared[1],) if declared else _DELIMITERS:
-        yield [
-            line for line in _rows(lines, delimiter, 1 if declared else 0) if any(map(str.strip, line.cells))
-        ]
-
-
-def _rows(lines: list[str], delimiter: str, start: int) -> Iterator[Line]:
-    """Yield the rows of a CSV file. A misplaced quote affects only its own line."""
-    csv.field_size_limit(max(csv.field_size_limit(), 1 << 30))
-    while start < len(lines):
-        row = 0
-        reader = csv.reader(
-            map(lines.__getitem__, range(start, len(lines))), delimiter=delimiter, strict=True
-        )
-        try:
-            for cells in reader:
-                yield Line(start + row + 1, cells)
-                row = reader.line_num
-            return
-        except csv.Error:
-            start += row
-            raw_line = lines[start].rstrip("\r\n")
-            yield Line(start + 1, next(csv.reader([raw_line], delimiter=delimiter), []))
-            start += 1
+    return [Sheet("", Lines(partial(lines, delimiter))) for delimiter in text.delimiters]
 
 
 # ---------------------------------------------------------------- workbooks
-def _sheets(body: bytes) -> list[Sheet]:
-    """Return the worksheets of a workbook."""
+def _sheets(open_file: Opener) -> list[Sheet]:
+    """Return the worksheets of a workbook. Their cells are converted to text one row at a time."""
     # Imported here because most calls read no workbook.
+    import zlib
     from zipfile import BadZipFile
 
     from lxml.etree import LxmlError
@@ -297,26 +265,32 @@ def _sheets(body: bytes) -> list[Sheet]:
 
     from medmost.files.workbook_markup import SheetMarkup, read_markup
 
+    def lines(sheet: Any, markup: SheetMarkup) -> Iterator[Line]:
+        for number, row in enumerate(sheet.iter_rows() if sheet.start else (), 1):
+            values = [""] * (sheet.end[1] + 1 - len(row)) + row  # rows omit the leading empty columns
+            cells = [markup.errors.get((number, column)) or _text(cell) for column, cell in enumerate(values)]
+            if any(map(str.strip, cells)):
+                yield Line(number, cells, number in markup.hidden)
+
     try:
-        book = load_workbook(io.BytesIO(body))
-        worksheets = [info for info in book.sheets_metadata if info.typ == SheetTypeEnum.WorkSheet]
-        rows = {
-            info.name: book.get_sheet_by_name(info.name).to_python(skip_empty_area=False)
-            for info in worksheets
-        }
-        markups = read_markup(body, {name: len(cells) for name, cells in rows.items()})
-    except (CalamineError, BadZipFile, LxmlError) as error:
+        with open_file() as file:
+            markups = read_markup(file)
+            file.seek(0)
+            book = load_workbook(file)
+        return [
+            Sheet(
+                info.name,
+                Lines(
+                    partial(lines, book.get_sheet_by_name(info.name), markups.get(info.name, SheetMarkup()))
+                ),
+                info.visible != SheetVisibleEnum.Visible,
+            )
+            for info in book.sheets_metadata
+            if info.typ == SheetTypeEnum.WorkSheet
+        ]
+    except (CalamineError, BadZipFile, LxmlError, zlib.error, EOFError, RuntimeError, ValueError) as error:
         ru = "книга не читается: сохраните её как .xlsx без пароля"
         raise TableError(ru, "the workbook cannot be read: save it as .xlsx without a password") from error
-    sheets = []
-    for info in worksheets:
-        markup, lines = markups.get(info.name, SheetMarkup()), []
-        for number, row in enumerate(rows[info.name], 1):
-            cells = [markup.errors.get((number, column)) or _text(cell) for column, cell in enumerate(row)]
-            if any(map(str.strip, cells)):
-                lines.append(Line(number, cells, number in markup.hidden))
-        sheets.append(Sheet(info.name, lines, info.visible != SheetVisibleEnum.Visible))
-    return sheets
 
 
 def _text(cell: Any) -> str:

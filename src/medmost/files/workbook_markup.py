@@ -1,18 +1,34 @@
-"""Hidden rows and error cells of .xlsx and .ods workbooks, which the workbook reader does not report."""
+"""Scan .xlsx and .ods workbooks before they are loaded.
+
+The scan enforces the size limits, because the workbook reader allocates every sheet as a full rectangle. It
+also finds hidden rows and error cells, which that reader does not report.
+"""
 
 from __future__ import annotations
 
-import io
+import copy
 import posixpath
 import re
 import zipfile
-from collections.abc import Iterator
-from typing import Any, Final
+from array import array
+from collections.abc import Iterator, Mapping
+from typing import IO, Final
 
 import msgspec
 from lxml import etree
 
-_CELL_NAME: Final = re.compile(r"([A-Z]{1,3})(\d+)")
+from medmost.domain.limits import (
+    MAX_TABLE_BYTES,
+    MAX_TABLE_COLUMNS,
+    MAX_TABLE_ROWS,
+    MAX_WORKBOOK_CELLS,
+    MB,
+    megabytes,
+)
+from medmost.files.table_errors import TableError, too_many_columns, too_many_rows
+
+_CELL_NAME: Final = re.compile(r"([A-Za-z]{1,7})(\d{1,12})")
+Attributes = Mapping[str, str]
 
 
 class SheetMarkup(msgspec.Struct):
@@ -22,81 +38,228 @@ class SheetMarkup(msgspec.Struct):
     errors: dict[tuple[int, int], str] = {}
 
 
-def read_markup(body: bytes, last_rows: dict[str, int]) -> dict[str, SheetMarkup]:
+def read_markup(file: IO[bytes]) -> dict[str, SheetMarkup]:
     """Return the markup of each sheet by name. Binary formats (.xls, .xlsb) yield nothing.
 
-    Args:
-        body: A workbook that the workbook reader has already opened.
-        last_rows: The number of rows with data in each sheet of interest.
+    Raises:
+        TableError: The workbook exceeds a limit.
     """
-    if not body.startswith(b"PK"):
+    if file.read(2) != b"PK":
         return {}
-    with zipfile.ZipFile(io.BytesIO(body)) as archive:
-        names = set(archive.namelist())
-        if "content.xml" in names:
-            return _ods(archive, last_rows)
-        if {"xl/workbook.xml", "xl/_rels/workbook.xml.rels"} <= names:
-            paths = _xlsx_paths(archive)
-            return {name: _xlsx_sheet(archive, paths[name]) for name in last_rows if paths.get(name) in names}
-    return {}
+    with zipfile.ZipFile(file) as archive:
+        _check_unpacked_size(archive)
+        paths = {name.lower().replace("\\", "/"): name for name in archive.namelist()}
+
+        def scan(path: str, scanner: _Scanner) -> None:
+            parser = etree.XMLParser(target=scanner, resolve_entities=False, recover=True, huge_tree=True)
+            if path.lower() in paths:
+                for chunk in _chunks(archive, paths[path.lower()]):
+                    parser.feed(chunk)
+
+        size = _Size()
+        scan("content.xml", ods := _OdsScanner(size))
+        scan("xl/_rels/workbook.xml.rels", relations := _AttributeScanner("Relationship", "Id", "Target"))
+        scan("xl/workbook.xml", sheets := _AttributeScanner("sheet", "name", "id"))
+        scan("xl/sharedStrings.xml", strings := _StringScanner())
+        markups = ods.sheets
+        for name, relation in sheets.found.items():
+            path = posixpath.normpath(posixpath.join("/xl", relations.found.get(relation, ""))).lstrip("/")
+            size.start_sheet()
+            scan(path, sheet := _SheetScanner(size, strings.lengths))
+            markups[name] = sheet.markup
+        return markups
 
 
-def _elements(archive: zipfile.ZipFile, path: str, tag: str) -> Iterator[Any]:
-    with archive.open(path) as file:
-        for _, element in etree.iterparse(file, tag=f"{{*}}{tag}", resolve_entities=False, recover=True):
-            yield element
-            element.clear()
+def _chunks(archive: zipfile.ZipFile, member: str | zipfile.ZipInfo) -> Iterator[bytes]:
+    with archive.open(member) as file:
+        while chunk := file.read(MB):
+            yield chunk
 
 
-def _attribute(element: Any, name: str, default: str = "") -> str:
-    """Return an attribute by its local name. Namespaces differ between versions of the formats."""
-    return next((str(value) for key, value in element.items() if key.rpartition("}")[2] == name), default)
+def _check_unpacked_size(archive: zipfile.ZipFile) -> None:
+    """Check the declared size, which is quick, and then the real size, which can differ from it."""
+    if sum(info.file_size for info in archive.infolist()) > MAX_TABLE_BYTES:
+        raise _too_large()
+    size = 0
+    for info in map(copy.copy, archive.infolist()):
+        info.file_size = 2 * MAX_TABLE_BYTES  # zipfile would stop reading at the declared size
+        for chunk in _chunks(archive, info):
+            size += len(chunk)
+            if size > MAX_TABLE_BYTES:
+                raise _too_large()
+
+
+def _too_large() -> TableError:
+    return TableError(
+        f"после распаковки книга больше {megabytes(MAX_TABLE_BYTES, 'ru')}: разделите её на части",
+        f"the unpacked workbook is larger than {megabytes(MAX_TABLE_BYTES)}: split it into parts",
+    )
+
+
+class _Size:
+    """The size that a workbook has in memory."""
+
+    def __init__(self) -> None:
+        self._earlier_cells = self._rows = self._columns = self._characters = 0
+
+    def start_sheet(self) -> None:
+        self._earlier_cells += self._rows * self._columns
+        self._rows = self._columns = 0
+
+    def add_cell(self, row: int, column: int) -> None:
+        """Extend the current sheet to a cell that has a value. Both numbers count from 1."""
+        if row <= self._rows and column <= self._columns:
+            return
+        self._rows, self._columns = max(row, self._rows), max(column, self._columns)
+        if row > MAX_TABLE_ROWS:
+            raise too_many_rows()
+        if column > MAX_TABLE_COLUMNS:
+            raise too_many_columns(row)
+        if self._earlier_cells + self._rows * self._columns > MAX_WORKBOOK_CELLS:
+            extent = f"{self._rows} × {self._columns}"
+            raise TableError(
+                f"в книге больше {MAX_WORKBOOK_CELLS} ячеек вместе с пустыми (лист {extent}): "
+                "удалите значения далеко за пределами таблицы или сохраните её как CSV",
+                f"the workbook has more than {MAX_WORKBOOK_CELLS} cells, including empty ones (a sheet is "
+                f"{extent}): delete the values far outside the table, or save it as CSV",
+            )
+
+    def add_text(self, characters: int) -> None:
+        """Count text that the file stores once, but that is copied into each cell."""
+        self._characters += characters
+        if self._characters > MAX_TABLE_BYTES:
+            raise _too_large()
+
+
+def _local(name: str) -> str:
+    """Return a name without its namespace, which differs between versions of the formats."""
+    return name.rpartition("}")[2].rpartition(":")[2]
+
+
+def _attribute(attributes: Attributes, name: str) -> str:
+    return next((value for key, value in attributes.items() if _local(key) == name), "")
 
 
 def _count(text: str, default: int) -> int:
-    return int(text) if text.isdecimal() else default
-
-
-def _xlsx_paths(archive: zipfile.ZipFile) -> dict[str, str]:
-    targets = {
-        _attribute(relation, "Id"): posixpath.join("/xl", _attribute(relation, "Target"))
-        for relation in _elements(archive, "xl/_rels/workbook.xml.rels", "Relationship")
-    }
-    return {
-        _attribute(sheet, "name"): posixpath.normpath(targets.get(_attribute(sheet, "id"), "")).lstrip("/")
-        for sheet in _elements(archive, "xl/workbook.xml", "sheet")
-    }
-
-
-def _xlsx_sheet(archive: zipfile.ZipFile, path: str) -> SheetMarkup:
-    markup, number = SheetMarkup(), 0
-    for row in _elements(archive, path, "row"):
-        number = _count(row.get("r", ""), number + 1)
-        if row.get("hidden") in ("1", "true"):
-            markup.hidden.add(number)
-        for position, cell in enumerate(row.iterfind("{*}c")):
-            if cell.get("t") == "e":
-                name = _CELL_NAME.fullmatch(cell.get("r", ""))
-                column = _column_number(name[1]) if name else position
-                markup.errors[number, column] = cell.findtext("{*}v") or "#N/A"
-    return markup
+    return int(text[:20]) if text.isdecimal() else default
 
 
 def _column_number(letters: str) -> int:
     number = 0
-    for letter in letters:
+    for letter in letters.upper():
         number = number * 26 + ord(letter) - ord("A") + 1
-    return number - 1
+    return number
 
 
-def _ods(archive: zipfile.ZipFile, last_rows: dict[str, int]) -> dict[str, SheetMarkup]:
-    sheets: dict[str, SheetMarkup] = {}
-    for table in _elements(archive, "content.xml", "table"):
-        name, number = _attribute(table, "name"), 1
-        markup = sheets[name] = SheetMarkup()
-        for row in table.iter("{*}table-row"):
-            end = number + _count(_attribute(row, "number-rows-repeated"), 1)
-            if _attribute(row, "visibility") in ("collapse", "filter"):
-                markup.hidden.update(range(number, min(end, last_rows.get(name, 0) + 1)))
-            number = end
-    return sheets
+class _Scanner:
+    """A target for the XML parser. It builds no tree, so memory use does not depend on the file's size."""
+
+    def close(self) -> None:
+        """Do nothing. The parser calls this method after an error."""
+
+
+class _AttributeScanner(_Scanner):
+    """A scanner that maps one attribute to another for each element with a name."""
+
+    def __init__(self, tag: str, key: str, value: str) -> None:
+        self._tag, self._key, self._value = tag, key, value
+        self.found: dict[str, str] = {}
+
+    def start(self, tag: str, attributes: Attributes) -> None:
+        if _local(tag) == self._tag:
+            self.found[_attribute(attributes, self._key)] = _attribute(attributes, self._value)
+
+
+class _StringScanner(_Scanner):
+    """A scanner that measures the shared strings of an .xlsx workbook."""
+
+    def __init__(self) -> None:
+        self.lengths = array("L")
+
+    def start(self, tag: str, _: Attributes) -> None:
+        if _local(tag) == "si":
+            self.lengths.append(0)
+            if len(self.lengths) > MAX_WORKBOOK_CELLS:
+                raise _too_large()
+
+    def data(self, text: str) -> None:
+        if self.lengths:
+            self.lengths[-1] += len(text)
+
+
+class _SheetScanner(_Scanner):
+    """A scanner for one sheet of an .xlsx workbook."""
+
+    def __init__(self, size: _Size, string_lengths: array[int]) -> None:
+        self._size, self._string_lengths = size, string_lengths
+        self.markup = SheetMarkup()
+        self._row = self._column = 0
+        self._type = ""
+        self._value: str | None = (
+            None  # the text of an error or the index of a shared string, while it is read
+        )
+
+    def start(self, tag: str, attributes: Attributes) -> None:
+        name = _local(tag)
+        if name == "c":
+            self._type, self._column = attributes.get("t", ""), self._column + 1
+            if cell := _CELL_NAME.fullmatch(attributes.get("r", "")):
+                self._row, self._column = int(cell[2]), _column_number(cell[1])
+            if self._type == "e":
+                self._size.add_cell(self._row, self._column)
+                self.markup.errors[self._row, self._column - 1] = "#N/A"
+        elif name in ("v", "is"):
+            self._size.add_cell(self._row, self._column)
+            self._value = "" if self._type in ("s", "e") else None
+        elif name == "row":
+            self._row, self._column = _count(attributes.get("r", ""), self._row + 1), 0
+            if attributes.get("hidden") in ("1", "true") and self._row <= MAX_TABLE_ROWS:
+                self.markup.hidden.add(self._row)
+
+    def data(self, text: str) -> None:
+        if self._value is not None:
+            self._value += text
+
+    def end(self, _: str) -> None:
+        value, self._value = self._value, None
+        if value and self._type == "e":
+            self.markup.errors[self._row, self._column - 1] = value
+        elif value and (index := _count(value, len(self._string_lengths))) < len(self._string_lengths):
+            self._size.add_text(self._string_lengths[index])
+
+
+class _OdsScanner(_Scanner):
+    """A scanner for all sheets of an .ods workbook, in which rows and cells have repeat counts."""
+
+    def __init__(self, size: _Size) -> None:
+        self._size = size
+        self.sheets: dict[str, SheetMarkup] = {}
+        self._markup = SheetMarkup()
+        self._rows = range(1, 1)
+        self._hidden = False
+        self._column = self._copies = 0
+
+    def start(self, tag: str, attributes: Attributes) -> None:
+        name = _local(tag)
+        if name in ("table-cell", "covered-table-cell"):
+            repeated = _count(_attribute(attributes, "number-columns-repeated"), 1)
+            self._column, self._copies = self._column + repeated, 0
+            if any(_local(key).endswith(("value", "value-type")) for key in attributes):
+                self._size.add_cell(self._rows.stop - 1, self._column)
+                self._copies = repeated * len(self._rows)
+                self.data(_attribute(attributes, "string-value"))
+                if self._hidden:
+                    self._markup.hidden.update(self._rows)
+        elif name == "s":  # a run of spaces
+            self._size.add_text(self._copies * _count(_attribute(attributes, "c"), 1))
+        elif name == "table-row":
+            first, repeated = self._rows.stop, _count(_attribute(attributes, "number-rows-repeated"), 1)
+            self._rows, self._column = range(first, first + repeated), 0
+            self._hidden = _attribute(attributes, "visibility") in ("collapse", "filter")
+        elif name == "table":
+            self._size.start_sheet()
+            self._markup = self.sheets[_attribute(attributes, "name")] = SheetMarkup()
+            self._rows, self._copies = range(1, 1), 0
+
+    def data(self, text: str) -> None:
+        self._size.add_text(self._copies * len(text))

@@ -10,16 +10,13 @@ import yaml
 from yaml import MappingNode, MarkedYAMLError, Node, ScalarNode, SequenceNode, YAMLError
 
 from medmost.domain.errors import Fatal
-from medmost.files.access import invalid_character_hint, reason
+from medmost.domain.limits import MAX_FILE_BYTES, MAX_YAML_DEPTH, MAX_YAML_VALUES, megabytes
+from medmost.files.access import invalid_character_hint, read_limited_text, reason
 
 _STEP = re.compile(r"\.([^.\[\]]+)|\[(\d+)\]|\[\.\.\.\]")
 _TAG = "tag:yaml.org,2002:"
-_INTEGER = re.compile(r"-?(?:0|[1-9][0-9]*)")
+_INTEGER = re.compile(r"-?(?:0|[1-9][0-9]{0,99})")
 _FLOAT = re.compile(r"-?[0-9]+\.[0-9]+")
-MAX_DEPTH = 12
-"""The maximum nesting depth. No schema is deeper, and the limit stops recursion in self-referencing files."""
-MAX_VALUES = 50_000
-"""The maximum number of values in a file after alias expansion. It prevents "billion laughs" attacks."""
 
 
 class _Yaml12(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]  # use libyaml if it is available
@@ -73,7 +70,7 @@ class YamlSource:
     def __init__(self, path: Path, codes: FileCodes = KIND_FILE) -> None:
         self.path = path
         self.codes = codes
-        self._count = 0
+        self._count = self._characters = 0
         self._root = self._compose(path)
         self.plain = self._plain(self._root)
 
@@ -125,7 +122,8 @@ class YamlSource:
     def _compose(self, path: Path) -> Node:
         text = ""
         try:
-            text = path.read_text(encoding="utf-8-sig")
+            text = read_limited_text(path)
+            self._check_structure(text)
             node = yaml.compose(text, Loader=_Yaml12)
         except MarkedYAMLError as error:
             mark = error.problem_mark or error.context_mark
@@ -152,17 +150,37 @@ class YamlSource:
             )
         return node
 
-    def _plain(self, node: Node, depth: int = 0) -> Any:
-        self._count += 1
-        if depth > MAX_DEPTH:
-            raise self._error_at(node, "вложено слишком глубоко", "nested too deeply")
-        if self._count > MAX_VALUES:
+    def _check_structure(self, text: str) -> None:
+        """Check the limits before nodes are built, because libyaml builds them with unbounded recursion."""
+        depth = count = 0
+        for event in yaml.parse(text, Loader=_Yaml12):
+            if isinstance(event, yaml.CollectionEndEvent):
+                depth -= 1
+            elif isinstance(event, yaml.NodeEvent):
+                count += 1
+                self._check_limits(event, depth, count // 2)  # a value may have a key
+                depth += isinstance(event, yaml.CollectionStartEvent)
+
+    def _check_limits(self, node: Node | yaml.Event, depth: int, count: int) -> None:
+        if depth > MAX_YAML_DEPTH:
             raise self._error_at(
                 node,
-                f"в файле больше {MAX_VALUES} значений: длинному словарю кодов место в kinds/crosswalks/",
-                f"the file has more than {MAX_VALUES} values: "
+                f"вложено слишком глубоко (больше {MAX_YAML_DEPTH} уровней)",
+                f"nested too deeply (more than {MAX_YAML_DEPTH} levels)",
+            )
+        if count > MAX_YAML_VALUES:
+            raise self._error_at(
+                node,
+                f"в файле больше {MAX_YAML_VALUES} значений: "
+                "длинному словарю кодов место в kinds/crosswalks/",
+                f"the file has more than {MAX_YAML_VALUES} values: "
                 "a long table of codes belongs in kinds/crosswalks/",
             )
+
+    def _plain(self, node: Node, depth: int = 0) -> Any:
+        """Convert a node to a Python value. The limits apply again, because this step expands aliases."""
+        self._count += 1
+        self._check_limits(node, depth, self._count)
         if isinstance(node, ScalarNode):
             return self._scalar(node)
         if isinstance(node, SequenceNode):
@@ -171,7 +189,7 @@ class YamlSource:
         for key_node, child in node.value:
             if not isinstance(key_node, ScalarNode):
                 raise self._error_at(key_node, "ключ должен быть словом", "a key must be a scalar")
-            name = str(key_node.value)
+            name = self._text(key_node)
             if name in plain:
                 raise self.wrong(
                     self.codes.syntax,
@@ -183,8 +201,18 @@ class YamlSource:
             plain[name] = self._plain(child, depth + 1)
         return plain
 
+    def _text(self, node: ScalarNode) -> str:
+        self._characters += len(node.value)
+        if self._characters > MAX_FILE_BYTES:
+            raise self._error_at(
+                node,
+                f"после подстановки псевдонимов файл больше {megabytes(MAX_FILE_BYTES, 'ru')}",
+                f"the file is larger than {megabytes(MAX_FILE_BYTES)} after its aliases are expanded",
+            )
+        return str(node.value)
+
     def _scalar(self, node: ScalarNode) -> Any:
-        tag, text = str(node.tag).removeprefix(_TAG), str(node.value)
+        tag, text = str(node.tag).removeprefix(_TAG), self._text(node)
         if tag == "null":
             return None
         if tag == "bool":
@@ -195,11 +223,13 @@ class YamlSource:
             return float(text)
         if tag in {"int", "float"}:  # conversion would change the spelling of 007, 1e3 or 0x1F
             raise self._error_at(
-                node, f"число «{text}»: возьмите в кавычки", f'the number "{text}": put it in quotes'
+                node,
+                f"число «{text[:100]}»: возьмите в кавычки",
+                f'the number "{text[:100]}": put it in quotes',
             )
         return text
 
-    def _error_at(self, node: Node, ru: str, en: str) -> Fatal:
+    def _error_at(self, node: Node | yaml.Event, ru: str, en: str) -> Fatal:
         return self.wrong(self.codes.syntax, node.start_mark.line + 1, "", ru, en)
 
 

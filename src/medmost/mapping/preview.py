@@ -12,6 +12,8 @@ from typing import Any
 
 import msgspec
 
+from medmost.domain.errors import Fatal
+from medmost.domain.limits import MAX_DEPTH, is_too_deep
 from medmost.domain.record import Doc, Fields, Problem, Side
 from medmost.domain.values import normalize, path_writer, paths
 from medmost.mapping.compiler import KindMapping, lens_of
@@ -91,6 +93,12 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
 
     `text` is the file's content, which is used to find line numbers.
     """
+    if is_too_deep(doc):
+        ru, en = (
+            f"вложенность записи больше {MAX_DEPTH} уровней",
+            f"the record is nested more than {MAX_DEPTH} levels deep",
+        )
+        raise Fatal("MM-CLI-FILE", ru, en)
     reading = mapping.read(side, doc)
     invalid = {_top(problem.field) for problem in reading.problems}
     valid = {

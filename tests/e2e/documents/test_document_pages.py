@@ -10,13 +10,13 @@ from typing import Any
 import aiohttp
 import msgspec
 
+from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.features.documents.dictionaries.loader import import_dictionary
 from medmost.features.documents.dry_run import SETTING_PREFIX
 from medmost.features.documents.schemas import CheckDocuments
 from medmost.features.documents.service import check_documents
-from medmost.features.documents.views import MAX_SIGNATURE_BYTES
 from medmost.store.channels import documents
 from medmost.store.channels.documents import Contents, StoredDocument
 from medmost.store.controls import stages

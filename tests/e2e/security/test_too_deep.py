@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from support.console.server import office
 
-DEEPLY_NESTED_JSON = b'{"name": ' + b"[" * 20_000 + b"]" * 20_000 + b"}"
 
-
-async def test_deeply_nested_json_is_rejected(tmp_path: Path) -> None:
+@pytest.mark.parametrize("depth", [300, 20_000])
+async def test_deeply_nested_json_is_rejected(tmp_path: Path, depth: int) -> None:
+    body = b'{"name": ' + b"[" * depth + b"]" * depth + b"}"
     async with office(tmp_path) as here, here.browser("link-officer") as client:
         headers = {"X-CSRF-Token": client.mark, "Content-Type": "application/json"}
         for path in ("/api/v1/session", "/api/v1/links"):
-            async with client.session.post(path, data=DEEPLY_NESTED_JSON, headers=headers) as response:
+            async with client.session.post(path, data=body, headers=headers) as response:
                 problem = await response.json(content_type=None)
             assert (response.status, problem["code"]) == (400, "MM-WEB-REQUEST"), path
+            assert "100" in problem["detail"]

@@ -35,7 +35,7 @@ def test_invalid_birth_date_has_no_candidates(text: str) -> None:
 
 def test_full_date_requires_four_digit_year() -> None:
     assert parse.full_date("1.2.1980") == date(1980, 2, 1)
-    assert [parse.full_date(text) for text in ("1.2.80", "вчера")] == [None, None]
+    assert [parse.full_date(text) for text in ("1.2.80", "вчера", "29252")] == [None, None, None]
 
 
 def test_two_digit_year_can_match_two_centuries() -> None:

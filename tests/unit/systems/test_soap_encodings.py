@@ -10,9 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from lxml import etree
 
+from medmost.domain.limits import MAX_XML_BYTES
 from medmost.domain.record import Side
 from medmost.systems.soap.client import not_soap_error
-from medmost.systems.soap.encoding import MAX_DECOMPRESSED_BYTES
 from medmost.systems.soap.envelope import InvalidEnvelope, Templates, fault, read_message
 
 XML = (
@@ -67,7 +67,7 @@ def test_attachment_is_inlined_byte_for_byte() -> None:
 @pytest.mark.parametrize(
     ("body", "headers", "reason"),
     [
-        (gzip.compress(b" " * (MAX_DECOMPRESSED_BYTES + 1)), {}, "expands"),
+        (gzip.compress(b" " * (MAX_XML_BYTES + 1)), {}, "expands"),
         (gzip.compress(NAME.encode())[:-12], {}, "incomplete"),
         (NAME.encode(), {"Content-Type": "text/xml; charset=nonsense"}, "charset"),
         (NAME.encode(), MTOM, "no root part"),

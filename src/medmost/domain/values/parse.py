@@ -124,17 +124,20 @@ def birth_dates(text: str, today: date) -> list[date]:
 
 
 def full_date(text: str) -> date | None:
-    """Parse an unambiguous date with a four-digit year. Return None for any other text."""
-    dates = _candidate_dates(text, date.min)
+    """Parse an unambiguous date with a four-digit year. Return None for any other text.
+
+    A spreadsheet serial date is not accepted, because a typed number such as 12345 is more likely a mistake.
+    """
+    dates = _candidate_dates(text, date.min, serial=False)
     return dates[0] if len(dates) == 1 else None
 
 
-def _candidate_dates(text: str, today: date) -> list[date]:
+def _candidate_dates(text: str, today: date, *, serial: bool = True) -> list[date]:
     clean = _MIDNIGHT.sub("", plain_number(text).lower())
     clean = _YEAR_SUFFIX.sub("", clean.translate(_DATE_PUNCTUATION).strip())
     clean = _WEEKDAY.sub("", clean)
     if _DAY_NUMBER.fullmatch(clean):
-        dates = [_DAY_ZERO + timedelta(days=int(clean))]
+        dates = [_DAY_ZERO + timedelta(days=int(clean))] if serial else []
     elif parts := _YEAR_FIRST.fullmatch(clean):
         dates = _dates(parts[1], parts[2], parts[3], today)
     elif parts := _DAY_FIRST.fullmatch(clean):

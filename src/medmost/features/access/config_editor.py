@@ -9,7 +9,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from medmost.domain.errors import Fatal
-from medmost.files.access import inherit_owner, make_directory, reason, write_new
+from medmost.files.access import (
+    inherit_owner,
+    make_directory,
+    parse_toml,
+    read_limited_text,
+    reason,
+    write_new,
+)
 
 ACCESS_FILE: Final = "access.toml"
 """The file that stores organization details that are not settings. It contains no secrets."""
@@ -43,7 +50,7 @@ class Installation:
     def _load_toml(self, file: str) -> dict[str, Any]:
         path = self.folder / file
         try:
-            return tomllib.loads(path.read_text(encoding="utf-8-sig")) if path.exists() else {}
+            return parse_toml(read_limited_text(path)) if path.exists() else {}
         except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
             raise Fatal(
                 "MM-CFG-SYNTAX", f"{file}: это не TOML ({error})", f"{file}: not TOML ({error})"

@@ -21,6 +21,7 @@ from stdnum.ru import inn, ogrn
 from medmost.config.urls import NO_PATH_MESSAGE, has_path, is_web_url
 from medmost.config.validation import is_loopback
 from medmost.domain.errors import Fatal
+from medmost.files.access import parse_toml, read_limited_text
 from medmost.systems.signing.certificates import read_certificate
 
 
@@ -258,7 +259,7 @@ def read_answers(file: Path) -> dict[str, str]:
         Fatal: MM-ACC-ANSWER, with the file name, if the file cannot be read or parsed.
     """
     try:
-        tree = tomllib.loads(file.read_text(encoding="utf-8-sig"))
+        tree = parse_toml(read_limited_text(file))
     except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
         cause = error.strerror if isinstance(error, OSError) else str(error)
         raise Fatal(

@@ -25,7 +25,8 @@ from medmost.systems.http.transport import HttpResponse
 from medmost.systems.soap.envelope import InvalidEnvelope, Message, read_message, text_of
 
 SESSION_TTL_SECONDS: Final = 15 * 60.0
-MOST: Final = 10_000
+MAX_SESSIONS, MAX_SLOTS_PER_SESSION = 10_000, 2000
+"""Beyond these numbers, the oldest entries are evicted."""
 
 
 class _Session(msgspec.Struct):
@@ -55,7 +56,9 @@ class ProxiedCallObserver:
         if question.method == "GetPatientInfo" and message.all("Patient_Id"):
             await self._start_session(question.session, patient)
         elif question.method == "GetScheduleInfo" and session is not None:
-            session.times |= _parse_slots(question, message)
+            offered = _parse_slots(question, message)
+            earlier = [item for item in session.times.items() if item[0] not in offered]
+            session.times = dict(earlier[-MAX_SLOTS_PER_SESSION:]) | offered
         elif "SUCCESS" not in message.all("Status_Code"):
             return
         elif question.method == "CreateAppointment" and session is not None:
@@ -71,8 +74,12 @@ class ProxiedCallObserver:
     async def _start_session(self, session: str, patient: PatientIdentity) -> None:
         now = self._context.clock.now()
         row = await self._database.read(lambda tx: self._directory.patient(tx, patient))
-        if len(self._sessions) >= MOST:
-            self._sessions = {key: state for key, state in self._sessions.items() if state.until > now}
+        self._sessions.pop(session, None)
+        while self._sessions:  # they are ordered by age
+            key, oldest = next(iter(self._sessions.items()))
+            if oldest.until > now and len(self._sessions) < MAX_SESSIONS:
+                break
+            del self._sessions[key]
         if row is not None and session:
             self._sessions[session] = _Session(row.pair.id, now + SESSION_TTL_SECONDS)
 

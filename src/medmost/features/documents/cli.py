@@ -8,8 +8,10 @@ from typing import Annotated, Any
 
 import typer
 
+from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.features.documents.schemas import CheckDocuments, ListDocuments, ShowDocument, SignDocument
 from medmost.features.pairs.schemas import FindPairs
+from medmost.files.access import read_limited
 from medmost.terminal.execute import act, ask, finish, perform
 from medmost.terminal.formatting import at, table, terminal_name
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
@@ -107,7 +109,7 @@ def sign(
     json: Json = False,
 ) -> None:
     """Загрузить подпись врача. Подпись организации добавляется автоматически."""
-    act(config, SignDocument(id=id_, signature=file.read_bytes()), json)
+    act(config, SignDocument(id=id_, signature=read_limited(file, MAX_SIGNATURE_BYTES)), json)
 
 
 def show(response: dict[str, Any]) -> None:

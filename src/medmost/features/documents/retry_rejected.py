@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from functools import partial
+from itertools import islice
 from typing import Final
 
 from medmost.domain.errors import Refused
@@ -27,6 +28,8 @@ BATCH_SIZE: Final = 50
 """The number of documents to render in one transaction."""
 MAX_RECORDS_PER_CYCLE: Final = 500
 """The maximum number of records to check in one polling cycle. The next cycle resumes after them."""
+MAX_RETRIED_DIGESTS: Final = 100_000
+"""The number of retries to remember. A record that is evicted may be retried once more."""
 
 
 class RejectedRecords:
@@ -49,6 +52,10 @@ class RejectedRecords:
                 release = partial(signing_queue.release, context=self._context, ids=list(changed))
                 await self._database.write(release)
                 self._retried_digests |= changed
+                for id_ in list(
+                    islice(self._retried_digests, max(0, len(self._retried_digests) - MAX_RETRIED_DIGESTS))
+                ):
+                    del self._retried_digests[id_]
             if not self._cursors[kind]:
                 return
 

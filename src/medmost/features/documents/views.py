@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any
 
 from litestar import Response, get, post
 from litestar.datastructures import UploadFile
@@ -10,6 +10,7 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import Right
 from medmost.domain.errors import Fatal, MedmostError, Refused
+from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.domain.states import DocumentState
 from medmost.features.common.views import assignments_of, kinds_of, record_names
 from medmost.features.documents.drafts import EDITIONS
@@ -21,7 +22,6 @@ from medmost.web.params import LIST_PAGE_SIZE, Id, Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
-MAX_SIGNATURE_BYTES: Final = 1024 * 1024
 """The maximum size of a signature in bytes. A signature contains one or a few certificates."""
 
 

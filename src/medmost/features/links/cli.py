@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
@@ -147,7 +147,7 @@ def revoke(
 
 def _link(
     config: Path | None,
-    rows: list[dict[str, Any]],
+    rows: Sequence[dict[str, Any]],
     *,
     misfits: list[dict[str, Any]] | None = None,
     json: bool = False,
@@ -194,7 +194,7 @@ def _is_same_stream() -> bool:
         return False
 
 
-def _parts(rows: list[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
+def _parts(rows: Sequence[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
     """Split the rows into as few parts as the size limit allows. An empty list yields one empty part."""
     part: list[dict[str, Any]] = []
     size = 0
@@ -212,10 +212,12 @@ def _consent_of(file: Path) -> dict[str, Any]:
     """Return the name and hash of a scanned consent. The file itself is not stored."""
     import hashlib
 
+    from medmost.domain.limits import MAX_TABLE_BYTES
     from medmost.features.links.consent_file import unreadable
+    from medmost.files.access import read_limited
 
     try:
-        paper = file.read_bytes()
+        paper = read_limited(file, MAX_TABLE_BYTES)
     except OSError as error:
         raise exit_for_error(unreadable(file, error)) from error
     if not paper.strip(b"\0\t\r\n "):

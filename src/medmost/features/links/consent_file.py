@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import re
+import zlib
+from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
-from itertools import zip_longest
+from itertools import chain, pairwise
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, overload
 
 import msgspec
+import orjson
 
 from medmost.domain.errors import Fatal
 from medmost.features.links.consent_wording import is_denial
 from medmost.files.access import reason
-from medmost.files.spreadsheets import Line, Table, TableError, plain_name, read_table, table_of
+from medmost.files.spreadsheets import Line, Table, TableError, plain_name, stream_table, table_of
 
 _NAMES: Final = {
     "oid": (
@@ -58,6 +61,51 @@ _DENIED: Final = (
 )
 
 
+class PackedRows(Sequence[dict[str, Any]]):
+    """An append-only list of rows that is compressed in memory, because a file can have millions of them.
+
+    The whole file is validated before the first link is made, and it is not read again after that.
+    """
+
+    _BLOCK_ROWS: Final = 1000
+
+    def __init__(self) -> None:
+        self._blocks: list[bytes] = []
+        self._last: list[dict[str, Any]] = []
+
+    def append(self, row: dict[str, Any]) -> None:
+        self._last.append(row)
+        if len(self._last) == self._BLOCK_ROWS:
+            self._blocks.append(zlib.compress(orjson.dumps(self._last), 1))
+            self._last = []
+
+    def _block(self, number: int) -> list[dict[str, Any]]:
+        return (
+            orjson.loads(zlib.decompress(self._blocks[number])) if number < len(self._blocks) else self._last
+        )
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Sequence) and list(self) == list(other)
+
+    __hash__ = None  # type: ignore[assignment]  # mutable, like a list
+
+    def __len__(self) -> int:
+        return len(self._blocks) * self._BLOCK_ROWS + len(self._last)
+
+    def __iter__(self) -> Iterator[dict[str, Any]]:
+        return chain.from_iterable(map(self._block, range(len(self._blocks) + 1)))
+
+    @overload
+    def __getitem__(self, index: int) -> dict[str, Any]: ...
+    @overload
+    def __getitem__(self, index: slice) -> list[dict[str, Any]]: ...
+    def __getitem__(self, index: int | slice) -> Any:
+        if isinstance(index, slice):
+            return list(self)[index]
+        block, offset = divmod(range(len(self))[index], self._BLOCK_ROWS)
+        return self._block(block)[offset]
+
+
 class ConsentList(msgspec.Struct, frozen=True):
     """The contents of a consent file.
 
@@ -66,7 +114,7 @@ class ConsentList(msgspec.Struct, frozen=True):
     that end before the last column and are accepted as if the remaining cells were empty.
     """
 
-    rows: list[dict[str, Any]]
+    rows: PackedRows
     misfits: list[dict[str, Any]]
     unknown: list[str]
     short: list[int]
@@ -77,7 +125,7 @@ class ConsentList(msgspec.Struct, frozen=True):
 def read_consents(file: Path) -> ConsentList:
     """Read a consent file. Raises Fatal MM-CLI-FILE with the location and reason of an error."""
     try:
-        table = read_table(file, _column, NEEDED)
+        return _consents_in(file, stream_table(file, _column, NEEDED))
     except OSError as error:
         raise unreadable(file, error) from error
     except TableError as error:
@@ -87,7 +135,10 @@ def read_consents(file: Path) -> ConsentList:
             f"{file}: {error.en}; the columns are {columns}",
         )
         raise Fatal("MM-CLI-FILE", ru, en) from error
-    consents = ConsentList(rows=[], misfits=[], unknown=[], short=[])
+
+
+def _consents_in(file: Path, table: Table) -> ConsentList:
+    consents = ConsentList(rows=PackedRows(), misfits=[], unknown=[], short=[])
     for readable in _tables(table, consents.skipped):
         _reject_misspelled(file, readable)
         consents.unknown.extend(name for name in readable.unknown if name not in consents.unknown)
@@ -119,7 +170,8 @@ def _tables(first: Table, skipped: list[dict[str, str]]) -> list[Table]:
 
 
 def _add_rows(consents: ConsentList, table: Table, sheet: dict[str, str]) -> None:
-    for line, following in zip_longest(table.lines, table.lines[1:]):
+    for line, following in pairwise(chain(table.lines, [None])):
+        assert line is not None
         position = {"row": len(consents.rows) + len(consents.misfits) + 1, "line": line.number, **sheet}
         if line.hidden:
             consents.misfits.append(position | _rejected(table, line, *_HIDDEN))

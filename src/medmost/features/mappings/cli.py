@@ -156,8 +156,10 @@ def _record(file: Path) -> tuple[Any, str]:
     """
     import orjson
 
+    from medmost.files.access import read_limited_text
+
     try:
-        text = file.read_text(encoding="utf-8-sig")
+        text = read_limited_text(file)
         return orjson.loads(text), text
     except orjson.JSONDecodeError as error:
         print_error(

@@ -12,7 +12,8 @@ from typing import Final
 
 import msgspec
 
-MAX_DECOMPRESSED_BYTES: Final = 16 * 1024 * 1024
+from medmost.domain.limits import MAX_XML_BYTES, megabytes
+
 _GZIP_MAGIC: Final = b"\x1f\x8b"
 _DECLARES_ENCODING: Final = re.compile(rb"\xef\xbb\xbf|\xff\xfe|\xfe\xff|\s*<\?xml[^>]*\sencoding\s*=")
 
@@ -33,8 +34,11 @@ def decode(body: bytes, headers: Mapping[str, str]) -> Payload:
     head["Content-Type"] = content_type
     if head.get_content_type() != "multipart/related":
         return Payload(_apply_charset(body, head.get_content_charset()))
-    container = BytesParser().parsebytes(f"Content-Type: {content_type}\r\n\r\n".encode() + body)
-    parts = [part for part in container.walk() if not part.is_multipart()]
+    try:
+        container = BytesParser().parsebytes(f"Content-Type: {content_type}\r\n\r\n".encode() + body)
+        parts = [part for part in container.walk() if not part.is_multipart()]
+    except RecursionError:
+        raise ValueError("the multipart message is nested too deeply") from None
     start = str(head.get_param("start", "")).strip("<>")
     root = next((part for part in parts if not start or _content_id(part) == start), None)
     if root is None or not container.is_multipart():
@@ -46,11 +50,11 @@ def decode(body: bytes, headers: Mapping[str, str]) -> Payload:
 def _decompress(body: bytes) -> bytes:
     decompressor = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16)
     try:
-        data = decompressor.decompress(body, MAX_DECOMPRESSED_BYTES)
+        data = decompressor.decompress(body, MAX_XML_BYTES)
     except zlib.error:
         raise ValueError("the gzip data is damaged") from None
     if not decompressor.eof:
-        raise ValueError("the gzip data is incomplete or expands to more than 16 MB")
+        raise ValueError(f"the gzip data is incomplete or expands to more than {megabytes(MAX_XML_BYTES)}")
     return data
 
 

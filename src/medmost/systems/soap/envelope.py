@@ -24,6 +24,7 @@ from jinja2 import ChoiceLoader, Environment, FileSystemLoader, StrictUndefined
 from lxml import etree
 from markupsafe import Markup
 
+from medmost.domain.limits import MAX_XML_DEPTH, MAX_XML_TAGS
 from medmost.domain.values.xml_text import xml_safe
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.encoding import decode
@@ -99,9 +100,15 @@ def read_message(raw: bytes, headers: Mapping[str, str] | None = None) -> Messag
         payload = decode(raw, headers or {})
     except ValueError as error:
         raise InvalidEnvelope(str(error)) from None
+    if payload.xml.count(b"<") > MAX_XML_TAGS:
+        raise InvalidEnvelope(f"the message has more than {MAX_XML_TAGS} tags")
     try:
         root = etree.fromstring(payload.xml, parser)
-    except (etree.XMLSyntaxError, ValueError):
+    except (etree.XMLSyntaxError, ValueError) as error:
+        if "Excessive depth" in str(error):
+            raise InvalidEnvelope(f"the message is nested more than {MAX_XML_DEPTH} levels deep") from None
+        if "XML_PARSE_HUGE" in str(error):
+            raise InvalidEnvelope("a text or a name in the message is too long") from None
         raise InvalidEnvelope("the message is not well-formed XML") from None
     if root.getroottree().docinfo.internalDTD is not None:
         raise InvalidEnvelope("document type declarations are not allowed")

@@ -16,8 +16,9 @@ import msgspec
 import orjson
 
 from medmost.domain.errors import Fatal
+from medmost.domain.limits import MAX_DEPTH, MAX_TABLE_BYTES, is_too_deep
 from medmost.features.documents.dictionaries.model import Dictionary
-from medmost.files.access import reason
+from medmost.files.access import read_limited, reason
 from medmost.files.spreadsheets import (
     Line,
     Table,
@@ -91,7 +92,7 @@ def _wrong(file: Path, ru: str, en: str) -> Fatal:
 
 def _json(file: Path) -> Any:
     try:
-        return orjson.loads(decoded(file.read_bytes()))
+        body = orjson.loads(decoded(read_limited(file, MAX_TABLE_BYTES)))
     except OSError as error:
         ru, en = reason(file, error)
         raise Fatal("MM-DICT-FILE", ru, en) from error
@@ -100,6 +101,11 @@ def _json(file: Path) -> Any:
         raise _wrong(
             file, f"это не JSON{line}", f"this is no JSON{line.replace('строка', 'line')}"
         ) from error
+    if is_too_deep(body):
+        raise _wrong(
+            file, f"вложенность больше {MAX_DEPTH} уровней", f"nested more than {MAX_DEPTH} levels deep"
+        )
+    return body
 
 
 # ---------------------------------------------------------------- registry responses

@@ -68,7 +68,7 @@ class Registration:
         self.remd = remd
         self._context, self._database, self._shelf = context, database, shelf
         self._apply_result, self._search_window_seconds = take_answer, remd.settings.search_days * DAY
-        self._next_search_at: dict[int, float] = {}  # document ID -> Unix timestamp
+        self._next_search_at: dict[str, dict[int, float]] = {}  # kind -> document ID -> Unix timestamp
 
     async def submit_document(self, document: StoredDocument, write: Write | None) -> RemdResponse:
         """Submit a document's card. If the request cannot have arrived, restore the document's state.
@@ -128,10 +128,10 @@ class Registration:
                 partial(documents.list_unconfirmed, kind=kind, since=since, until=until)
             )
         )
-        for id_ in [id_ for id_ in sent_at if self._next_search_at.get(id_, 0.0) <= now][
-            :MAX_SEARCHES_PER_CYCLE
-        ]:
-            self._next_search_at[id_] = now + max(FIRST_SEARCH_SECONDS, now - sent_at[id_])
+        previous = self._next_search_at.get(kind, {})
+        next_search_at = self._next_search_at[kind] = {id_: previous.get(id_, 0.0) for id_ in sent_at}
+        for id_ in [id_ for id_ in sent_at if next_search_at[id_] <= now][:MAX_SEARCHES_PER_CYCLE]:
+            next_search_at[id_] = now + max(FIRST_SEARCH_SECONDS, now - sent_at[id_])
             read = partial(documents.by_id, cipher=self._context.cipher, id_=id_)
             if (document := await self._database.read(read)) is None:
                 continue
@@ -143,7 +143,7 @@ class Registration:
                 log.warning("РЭМД document search failed; will retry later", code=error.code)
                 return
             if response is not None:
-                del self._next_search_at[id_]
+                del next_search_at[id_]
                 await self._database.write(
                     partial(self._record_result, about=(document.uid, ""), answer=response)
                 )

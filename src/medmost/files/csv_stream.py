@@ -1,0 +1,151 @@
+"""Read a text table as a stream, in any of the usual encodings."""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import io
+import re
+from collections import deque
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import IO, Final
+
+from medmost.domain.limits import MAX_ROW_CHARACTERS, MAX_TABLE_ROWS, MB
+from medmost.files.table_errors import TableError, no_table, too_many_rows
+
+Opener = Callable[[], IO[bytes]]
+"""A function that opens the file at its start."""
+
+_DELIMITERS: Final = (";", ",", "\t", "|")
+_MARKS: Final = (
+    (codecs.BOM_UTF8, "utf-8-sig"),
+    (codecs.BOM_UTF32_LE, "utf-32"),
+    (codecs.BOM_UTF32_BE, "utf-32"),
+    (codecs.BOM_UTF16_LE, "utf-16"),
+    (codecs.BOM_UTF16_BE, "utf-16"),
+)
+_CODE_PAGES: Final = ("utf-8", "cp1251", "cp866", "mac_cyrillic")
+_RUSSIAN: Final = re.compile(r"[А-Яа-яЁё№«»–—\u00a0]")
+_FOREIGN: Final = re.compile(r"[^\x00-\x7fА-Яа-яЁё№«»–—\u00a0]")
+_CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")
+_CONTROLS_OF_TEXT: Final = 0.05
+"""The largest share of control characters in a text file. Exports often contain a few stray ones."""
+_SEPARATOR_LINE: Final = re.compile(r'"?sep=(.)"?\r?\n?', re.IGNORECASE)
+_MAX_LINES_READ_AGAIN: Final = 1_000_000
+"""The number of lines that may be parsed again after misplaced quotes. It prevents quadratic time."""
+
+
+def decoded(body: bytes) -> str:
+    """Detect a file's encoding and return its text. Raise `TableError` if it is not a text file."""
+    try:
+        text = body.decode(_encoding(partial(io.BytesIO, body)))
+    except UnicodeError as error:
+        raise no_table() from error
+    _check_is_text(text[:MB])
+    return _CONTROL.sub(" ", text)
+
+
+def _check_is_text(sample: str) -> None:
+    if len(_CONTROL.findall(sample)) > max(1, _CONTROLS_OF_TEXT * len(sample)):
+        raise no_table()
+
+
+def _encoding(open_file: Opener) -> str:
+    """Return the encoding that the byte order mark specifies, or else the most likely one."""
+    with open_file() as file:
+        start = file.read(1000)
+        if marked := next((name for mark, name in _MARKS if start.startswith(mark)), None):
+            return marked
+        zeros = (start[::2].count(0), start[1::2].count(0))
+        if max(zeros) > len(start) // 8:
+            return "utf-16-be" if zeros[0] > zeros[1] else "utf-16-le"
+        file.seek(0)
+        decoder, sample = codecs.getincrementaldecoder("utf-8")(), b""
+        try:
+            while chunk := file.read(MB):
+                sample = sample or (b"" if chunk.isascii() else chunk)
+                decoder.decode(chunk)
+            decoder.decode(b"", final=True)
+        except UnicodeDecodeError:
+            return max(_CODE_PAGES, key=lambda name: _likeness(sample.decode(name, "replace")))
+    return "utf-8"
+
+
+def _likeness(text: str) -> int:
+    """Return the number of Russian characters minus the number of other non-ASCII characters."""
+    return len(_RUSSIAN.findall(text)) - len(_FOREIGN.findall(text))
+
+
+class TextTable:
+    """A text file whose rows can be read repeatedly, with any delimiter.
+
+    Attributes:
+        delimiters: The candidate delimiters, or only the one that a `sep=;` line specifies.
+
+    Raises:
+        TableError: The file is not text, or it has too many lines.
+    """
+
+    def __init__(self, open_file: Opener) -> None:
+        self._open_file, self._encoding = open_file, _encoding(open_file)
+        self._check()
+        declared = _SEPARATOR_LINE.fullmatch(next(self._lines(), ""))
+        self._skipped_lines = 1 if declared else 0
+        self.delimiters = (declared[1],) if declared else _DELIMITERS
+
+    def _check(self) -> None:
+        """Decode the whole file and count its lines, which is much faster than parsing it."""
+        breaks = 0
+        with io.TextIOWrapper(self._open_file(), self._encoding) as file:
+            try:
+                _check_is_text(text := file.read(MB))
+                while text:
+                    breaks += text.count("\n")
+                    if breaks > MAX_TABLE_ROWS:
+                        raise too_many_rows()
+                    text = file.read(MB)
+            except UnicodeError as error:
+                raise no_table() from error
+
+    def _lines(self) -> Iterator[str]:
+        with io.TextIOWrapper(self._open_file(), self._encoding, "replace", newline="") as file:
+            for number, line in enumerate(iter(partial(file.readline, MAX_ROW_CHARACTERS + 1), ""), 1):
+                if len(line) > MAX_ROW_CHARACTERS:
+                    ru = f"строка длиннее {MAX_ROW_CHARACTERS} символов"
+                    raise TableError(ru, f"the line is longer than {MAX_ROW_CHARACTERS} characters", number)
+                yield _CONTROL.sub(" ", line)
+
+    def rows(self, delimiter: str) -> Iterator[tuple[int, list[str]]]:
+        """Yield each row with the number of its first line. A misplaced quote affects only its own line."""
+        csv.field_size_limit(max(csv.field_size_limit(), MAX_ROW_CHARACTERS))
+        lines, number, read_again = self._lines(), 1 + self._skipped_lines, 0
+        if self._skipped_lines:
+            next(lines)
+        returned: deque[str] = deque()  # lines that follow a misplaced quote
+        row_lines: list[str] = []
+
+        def feed() -> Iterator[str]:
+            size = 0
+            while line := returned.popleft() if returned else next(lines, ""):
+                size = len(line) + (size if row_lines else 0)
+                row_lines.append(line)
+                if size > MAX_ROW_CHARACTERS:
+                    return  # the parser reports an unclosed quote
+                yield line
+
+        while True:
+            try:
+                for cells in csv.reader(feed(), delimiter=delimiter, strict=True):
+                    yield number, cells
+                    number += len(row_lines)
+                    row_lines.clear()
+                return
+            except csv.Error:
+                yield number, next(csv.reader([row_lines[0].rstrip("\r\n")], delimiter=delimiter), [])
+            if read_again > _MAX_LINES_READ_AGAIN:
+                ru, en = "в файле слишком много незакрытых кавычек", "the file has too many unclosed quotes"
+                raise TableError(ru, en, number)
+            returned.extendleft(reversed(row_lines[1:]))
+            number, read_again = number + 1, read_again + len(row_lines) - 1
+            row_lines.clear()

@@ -222,8 +222,8 @@ async def test_language_is_switched_by_a_link(screen: Screen) -> None:
     await page.get_by_role("link", name="English").click()
     await expect(page.locator(".overall .pill")).to_have_text("Running, action needed")
     calls_before = screen.backend.calls
-    await expect(page.locator("[data-kind=visit] th")).to_have_text("Visits")
+    await expect(page.locator("[data-kind=visit] th")).to_contain_text("Visits")
     screen.backend.kinds["visit"]["pairs"] = 7777
     await expect(page.locator("[data-kind=visit]")).to_contain_text("7,777", timeout=TIMEOUT_MS)
-    await expect(page.locator("[data-kind=visit] th")).to_have_text("Visits")
+    await expect(page.locator("[data-kind=visit] th")).to_contain_text("Visits")
     assert screen.backend.calls > calls_before

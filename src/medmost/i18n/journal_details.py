@@ -19,6 +19,8 @@ _HIDDEN_KEYS: Final = frozenset(
     "versions step to".split()
 )
 """Keys that are displayed in other columns or are only useful to programs. Exports contain them."""
+_COUNTED_KEYS: Final = frozenset({"links", "refused"})
+"""Keys of lists of IDs, which are displayed as a count."""
 _VERBATIM_KEYS: Final = frozenset(
     "reason user contact organization code consent count number objects level findings repaired read "
     "new passed failed "
@@ -37,7 +39,8 @@ def details(
 
     def format_value(name: str, value: Any) -> str:
         if isinstance(value, list):
-            return ", ".join(formatted for item in value if (formatted := format_value(name, item)))
+            items = (formatted for item in value if (formatted := format_value(name, item)))
+            return str(len(value)) if name in _COUNTED_KEYS else ", ".join(items)
         if name == "pairs":
             labels = [
                 f"№ {pair} ({state})" if (state := _state_label(str(summary), texts)) else f"№ {pair}"

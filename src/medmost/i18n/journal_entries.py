@@ -115,5 +115,10 @@ def act_name(entry: Mapping[str, Any], lang: Lang) -> str:
     return f"{name}: {texts['how_' + str(entry['how'])]}" if f"how_{entry.get('how')}" in texts else name
 
 
+def actor_name(actor: str, lang: Lang) -> str:
+    """Return a user's name, or a label if the actor is a citizen or a part of medmost."""
+    return TEXTS[lang].get(f"actor_{actor.replace('.', '_')}", actor)
+
+
 def _result_label(result: re.Match[str], texts: Mapping[str, str]) -> str:
     return texts.get(f"came_{result['what']}", result["what"])

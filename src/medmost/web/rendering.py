@@ -15,6 +15,7 @@ from litestar import MediaType, Response
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.kinds import Kind
+from medmost.domain.pair_ids import format_pair_id
 from medmost.i18n.field_errors import unfit_reason, unfit_value, would_fit
 from medmost.i18n.formatting import (
     at,
@@ -28,7 +29,7 @@ from medmost.i18n.formatting import (
     pause_note,
     step_name,
 )
-from medmost.i18n.journal_entries import act_name, sentence
+from medmost.i18n.journal_entries import act_name, actor_name, sentence
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
 from medmost.i18n.texts import TEXTS, stage_name
 from medmost.operations.conditions import Conditions
@@ -78,11 +79,13 @@ def _environment(titles: tuple[tuple[str, tuple[str, str]], ...] = ()) -> jinja2
         found_in,
         decider,
         act_name,
+        actor_name,
         sentence,
         lasting,
         duration,
         system_name,
         format_number,
+        format_pair_id,
         stage_name,
         pause_note,
         step_name,

@@ -33,6 +33,8 @@ ALLOWED_LATIN_WORDS = frozenset(
 """Terms that Russian also writes in Latin letters, and names and codes from the test data."""
 INTERNAL_NAME = re.compile(r"\b[a-z]+(?:_[a-z]+)+\b|\b[a-z]+\[\d+\]|\{'|\b[a-z]+\.[a-z]+\b|\bNone\b|\bTrue\b")
 """Matches identifiers and Python literals, such as `submitted_at`, `history[0].at` and `{'conflict': 18`."""
+_PAGE_TEXTS: dict[tuple[str, str], str] = {}
+"""Page texts by path and language, shared by the tests because each fetch signs in."""
 
 
 pytestmark = [
@@ -63,6 +65,12 @@ def words(page: str) -> str:
 
 
 async def page_text(here: Office, path: str, lang: str) -> str:
+    if (path, lang) not in _PAGE_TEXTS:
+        _PAGE_TEXTS[path, lang] = await _fetch_page_text(here, path, lang)
+    return _PAGE_TEXTS[path, lang]
+
+
+async def _fetch_page_text(here: Office, path: str, lang: str) -> str:
     options = {"params": {"lang": lang}, "headers": {"Accept": "text/html"}}
     async with (
         here.browser(ROLES.get(path, "senior")) as client,
@@ -82,6 +90,18 @@ async def test_russian_pages_have_no_untranslated_words(
         for path in paths
     }
     assert {path: names for path, names in found.items() if names} == {}
+
+
+async def test_each_language_uses_one_date_format(busy: tuple[Office, list[str]]) -> None:
+    here, paths = busy
+    other_format = {"ru": r"\d{4}-\d\d-\d\d", "en": r"\d\d\.\d\d\.\d{4}|\d\dT\d\d:"}
+    found = {
+        (path, lang): set(re.findall(pattern, await page_text(here, path, lang)))
+        - {"31.02.1980"}  # an invalid value, quoted as the system sent it
+        for path in paths
+        for lang, pattern in other_format.items()
+    }
+    assert {page: dates for page, dates in found.items() if dates} == {}
 
 
 async def test_english_pages_have_no_internal_names(busy: tuple[Office, list[str]]) -> None:

@@ -43,6 +43,12 @@ def test_documentation_has_no_deprecated_terms() -> None:
     assert violations == {}
 
 
+def test_operator_catalogs_use_standard_terms() -> None:
+    terms = ("пульт", "противоречи", "взгляд", "в бою", "таблиц[аыуе] полей", "не чита[ею]тся", "за проход")
+    for name in CATALOGS[:2]:
+        assert find_terms((ROOT / "src/medmost" / name).read_text(encoding="utf-8"), terms) == []
+
+
 def test_catalogs_have_no_deprecated_terms() -> None:
     violations = {}
     for name in CATALOGS:

@@ -76,7 +76,7 @@ async def propose_bulk(app: App, request: ProposeBulk) -> BulkPreview:
     ):
         raise Fatal(
             "MM-BULK-ACT",
-            f"Одним действием можно: {', '.join(ACTIONS)}; для противоречий нужен один ответ",
+            f"Одним действием можно: {', '.join(ACTIONS)}; для конфликтов нужно одно решение",
             f"the bulk actions are {', '.join(ACTIONS)}; conflicts require exactly one decision",
         )
     kinds = resolve_kinds(app, request.kind or None)
@@ -146,7 +146,7 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
     if bulk.act in TWO_USER_ACTIONS and actor == bulk.proposed_by:
         raise Fatal(
             "MM-BULK-SAME",
-            "Это решение на много записей: утвердить его должен другой человек",
+            "Массовое действие должен утвердить другой сотрудник",
             "this action affects many records: another user must approve it",
         )
     if bulk.act == "conflicts.resolve" and not {"take", "leave", "value"} & set(bulk.how):
@@ -202,7 +202,7 @@ async def resolve_alike(app: App, request: ResolveAlike) -> Bulk:
         if conflict is None or conflict.state != "open":
             raise Fatal(
                 "MM-CONFLICT-GONE",
-                f"Открытого противоречия {request.id} нет",
+                f"Открытого конфликта {request.id} нет",
                 f"there is no open conflict {request.id}",
             )
         groups = grouping.group_similar(tx, app, conflict.kind, conflict.field)

@@ -99,7 +99,7 @@ def _mapping_findings(tx: Transaction, app: App) -> list[CheckFinding]:
             severity="warning",
             system="",
             kind=kind,
-            ru=f"изменилась таблица полей и ждёт согласия: {kind_name(kind, 'ru')}",
+            ru=f"изменение сопоставления полей ожидает утверждения: {kind_name(kind, 'ru')}",
             en=f"a mapping has changed and waits for approval: {kind_name(kind, 'en')}",
             todo_ru="medmost mapping diff, затем medmost mapping apply",
             todo_en="medmost mapping diff, then medmost mapping apply",

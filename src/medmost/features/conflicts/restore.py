@@ -89,7 +89,7 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
     if conflict is None or conflict.state not in DECIDED:
         raise Fatal(
             "MM-CONFLICT-GONE",
-            f"Решённого противоречия {request.id} нет",
+            f"Разрешённого конфликта {request.id} нет",
             f"there is no decided conflict {request.id}",
         )
     work = UnitOfWork(tx, app.context, "conflict.restore", app.context.new_correlation_id())

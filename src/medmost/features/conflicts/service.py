@@ -143,7 +143,7 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
         conflict = conflicts.by_id(tx, app.context.cipher, request.id)
         if conflict is None:
             raise Fatal(
-                "MM-CLI-NOCONFLICT", f"Противоречия {request.id} нет", f"there is no conflict {request.id}"
+                "MM-CLI-NOCONFLICT", f"Конфликта {request.id} нет", f"there is no conflict {request.id}"
             )
         row = pairs.by_ids(tx, app.context.cipher, [conflict.pair]).get(conflict.pair)
         line = conflict_line(app, conflict, row, request.values)
@@ -230,7 +230,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     if conflict.state != "open" or (row.pair.gosuslugi.version, row.pair.emias.version) != expected_versions:
         raise Fatal(
             "MM-CONFLICT-STALE",
-            "Запись с тех пор изменилась: посмотрите противоречие ещё раз",
+            "Запись с тех пор изменилась: откройте конфликт ещё раз",
             "the record has changed in the meantime: review the conflict again",
         )
     chosen = None
@@ -239,7 +239,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     elif not leave and request.field != conflict.field:
         raise Fatal(
             "MM-CONFLICT-FIELD",
-            f"Противоречие в поле {conflict.field}",
+            f"Конфликт в поле {conflict.field}",
             f"the conflict is about {conflict.field}",
         )
     elif value is not None and conflict.field != "*":
@@ -306,7 +306,7 @@ def undo(tx: Transaction, app: App, id_: int, actor: str) -> None:
     ):
         raise Fatal(
             "MM-CONFLICT-OVER",
-            "Отменить уже нельзя: решение отправлено. Прежнее значение вернёт страница противоречия",
+            "Отменить уже нельзя: решение отправлено. Восстановите значение на странице конфликта",
             "too late to undo: the decision has been sent. Restore the previous value on the conflict page",
         )
     snapshot = msgspec.msgpack.decode(b64decode(conflict.verdict["before"]), type=decisions.DecisionSnapshot)
@@ -333,14 +333,12 @@ def _is_in_flight(row: PairRow, field: str) -> bool:
 def _not_open_error(conflict: StoredConflict | None, id_: int) -> Fatal:
     """Build the error for a conflict that is not open. If a user resolved it, report who did and how."""
     if conflict is None or conflict.state != "resolved":
-        return Fatal(
-            "MM-CONFLICT-GONE", f"Открытого противоречия {id_} нет", f"there is no open conflict {id_}"
-        )
+        return Fatal("MM-CONFLICT-GONE", f"Открытого конфликта {id_} нет", f"there is no open conflict {id_}")
     how = str(conflict.verdict.get("how", ""))
     ru, en = map(apply_system_titles, DECISION_TEXTS.get(how, (how, how)))
     return Fatal(
         "MM-CONFLICT-GONE",
-        f"Противоречие {id_} уже решено ({conflict.decided_by}): {ru}",
+        f"Конфликт {id_} уже разрешён ({conflict.decided_by}): {ru}",
         f"the conflict {id_} has been decided by {conflict.decided_by}: {en}",
     )
 

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 from litestar import Response, get, post
 
 from medmost.auth.roles import Right
 from medmost.domain.values.moscow_time import start_of_day
+from medmost.features.common.views import record_names
 from medmost.features.journal.schemas import JournalPage, ListJournal, VerifyJournal
+from medmost.features.pairs.schemas import DescribePairs
+from medmost.i18n.journal_details import MAX_LISTED_RECORDS
 from medmost.web.filters import MAX_DIGITS
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports
+from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
 JOURNAL: Final = {"right": Right.JOURNAL}
@@ -72,14 +76,23 @@ def _build_request(form: Filter, before: str = "") -> ListJournal:
     )
 
 
-def _render_page(
-    request: WebRequest, page: JournalPage, form: Filter, broken: list[str] | None = None
+def listed_pairs(entry: dict[str, Any]) -> list[int]:
+    """Return the IDs of the first few records that an entry affected."""
+    return [int(pair) for pair in entry.get("pairs") or ()][:MAX_LISTED_RECORDS]
+
+
+async def _render_page(
+    request: WebRequest, ports: ConsolePorts, page: JournalPage, form: Filter, broken: list[str] | None = None
 ) -> Response[str]:
     filters = {name: text for name, text in msgspec.to_builtins(form).items() if text}
+    pair_ids = sorted({pair for entry in page.rows for pair in listed_pairs(entry)})
     return render_screen(
         request,
         "journal.html",
         told=page,
+        listed_pairs=listed_pairs,
+        records={record.pair: record for record in await ports.run(DescribePairs(pair_ids))},
+        names=await record_names(request, ports, pair_ids),
         asked=form,
         filters=filters,
         query=msgspec.to_builtins(_build_request(form)),
@@ -92,7 +105,7 @@ def _render_page(
 async def journal(request: WebRequest, ports: Ports) -> Response[str]:
     form = _parse_filter(request)
     page = await ports.run(_build_request(form, request.query_params.get("before", "")))
-    return _render_page(request, page, form)
+    return await _render_page(request, ports, page, form)
 
 
 @post("/journal/verify", include_in_schema=False, opt=JOURNAL, status_code=200)
@@ -100,4 +113,4 @@ async def verify(request: WebRequest, ports: Ports) -> Response[str]:
     """Verify the journal, and display the result above the newest entries."""
     verified, page = await ports.run(VerifyJournal()), await ports.run(ListJournal())
     faults = verified.broken if page_language(request) == "en" else verified.broken_ru
-    return _render_page(request, page, Filter(), faults)
+    return await _render_page(request, ports, page, Filter(), faults)

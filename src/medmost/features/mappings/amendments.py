@@ -114,7 +114,7 @@ async def accept_changes(app: App, kinds: list[str], request: ApplyMappings) -> 
         if not request.alone and any(change.by == request.actor for change in proposed):
             raise Fatal(
                 "MM-MAP-SAME",
-                "Это изменение предложили вы: согласиться должен другой человек",
+                "Это изменение предложили вы: утвердить его должен другой сотрудник",
                 "you have proposed this change yourself: another person has to agree",
             )
         approved = [structs.replace(change, approved_by=request.actor) for change in proposed]

@@ -32,7 +32,7 @@ _WORDS: Final[dict[str, tuple[str, str]]] = {
     "creates": ("где создаются записи", "where records are made"),
     "personal": ("только для подключённых полисов", "for linked policies only"),
     "patient": ("номер полиса в поле", "the policy number is in"),
-    "clinical": ("противоречие задерживает всю запись", "a conflict holds the whole record"),
+    "clinical": ("конфликт блокирует всю запись", "a conflict holds the whole record"),
     "parents": ("сначала нужна запись типа данных", "needs first a record of"),
     "releases_key": ("освобождает своё место при", "gives its place free with"),
     "clinical_parts": ("клинические части записи", "clinical parts of the record"),
@@ -47,7 +47,7 @@ _WORDS: Final[dict[str, tuple[str, str]]] = {
 }
 _NAMES_FIELDS: Final = ("leader", "row_key")
 _VALUES: Final = {
-    "True": ("да", "yes"), "False": ("нет", "no"), "None": ("нет", "none"), "person": ("решает человек",
+    "True": ("да", "yes"), "False": ("нет", "no"), "None": ("нет", "none"), "person": ("решает оператор",
     "a person"),
     "latest": ("последнее", "the latest"), "keep": ("сохраняются", "are kept"),
     "replace": ("заменяется", "is replaced"), "forward": ("только вперёд", "forward only"),
@@ -62,7 +62,7 @@ OUTCOMES: Final = {
     "create": ("будет создано", "will be created"),
     "put": ("будет записано", "will be written"),
     "delete": ("будет удалено", "will be deleted"),
-    "conflict": ("станет противоречием", "becomes a conflict"),
+    "conflict": ("станет конфликтом", "becomes a conflict"),
 }
 
 

@@ -1,12 +1,13 @@
-"""Build record labels, consisting of the patient's name and a summary, for users who may view values."""
+"""Build record labels: a name and a summary for users who may view values, and masked keys for others."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Final
 
 from medmost.app import App
-from medmost.features.common.service import available_fields, coded_value_labels
-from medmost.features.pairs.schemas import NamePairs, RecordName
+from medmost.features.common.service import available_fields, coded_value_labels, masked_key
+from medmost.features.pairs.schemas import DescribePairs, MaskedRecord, NamePairs, RecordName
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -29,24 +30,38 @@ async def name_pairs(app: App, request: NamePairs) -> list[RecordName]:
 
     def read(tx: Transaction) -> list[RecordName]:
         rows = pairs.by_ids(tx, app.context.cipher, request.pairs)
-        patient_names = _patient_names(tx, app, list(rows.values()))
+        patient_names = _patient_labels(tx, app, list(rows.values()), _short_name)
         names = [RecordName(id_, patient_names.get(id_, ""), _summary(app, row)) for id_, row in rows.items()]
         return [name for name in names if name.person or name.about]
 
     return await app.database.read(read)
 
 
-def _patient_names(tx: Transaction, app: App, rows: list[PairRow]) -> dict[int, str]:
-    """Return the patient's surname and initials by pair ID.
+async def describe_pairs(app: App, request: DescribePairs) -> list[MaskedRecord]:
+    """Return a masked description of each requested pair that still exists."""
 
-    A policy contains the name itself. For other records, the name is taken from the patient's policy.
-    """
+    def read(tx: Transaction) -> list[MaskedRecord]:
+        rows = pairs.by_ids(tx, app.context.cipher, request.pairs).values()
+        known = [row for row in rows if row.pair.kind in app.context.mappings]
+        policies = _patient_labels(tx, app, known, masked_key)
+        return [
+            MaskedRecord(row.pair.id, row.pair.kind, masked_key(app, row), policies[row.pair.id])
+            for row in known
+        ]
+
+    return await app.database.read(read)
+
+
+def _patient_labels(
+    tx: Transaction, app: App, rows: list[PairRow], label_of: Callable[[App, PairRow], str]
+) -> dict[int, str]:
+    """Return a label for each pair's patient by pair ID, by applying `label_of` to the patient's policy."""
     patients = {row.patient_index for row in rows if row.patient_index and row.pair.kind != POLICY}
     ids = [id_ for patient in sorted(patients) for id_ in pairs.ids_of_patient(tx, patient, [POLICY])]
     policies = pairs.by_ids(tx, app.context.cipher, ids).values()
-    names = {policy.patient_index: name for policy in policies if (name := _short_name(app, policy))}
+    labels = {policy.patient_index: label for policy in policies if (label := label_of(app, policy))}
     return {
-        row.pair.id: _short_name(app, row) if row.pair.kind == POLICY else names.get(row.patient_index, "")
+        row.pair.id: label_of(app, row) if row.pair.kind == POLICY else labels.get(row.patient_index, "")
         for row in rows
     }
 

@@ -171,6 +171,22 @@ class NamePairs(Request[list[RecordName]]):
     pairs: Annotated[list[Annotated[int, Meta(ge=0, le=2**53)]], Meta(max_length=50)]
 
 
+class MaskedRecord(Struct):
+    """A description of a record without personal data. `policy` is its patient's masked policy number."""
+
+    pair: int
+    kind: str
+    key: str
+    policy: str
+
+
+@operation("pairs.describe", Right.JOURNAL)
+class DescribePairs(Request[list[MaskedRecord]]):
+    """Get the data type, masked key and masked policy number of each record"""
+
+    pairs: Annotated[list[Annotated[int, Meta(ge=0, le=2**53)]], Meta(max_length=500)]
+
+
 class CardSide(Struct):
     """One side of a pair.
 

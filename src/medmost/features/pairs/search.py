@@ -7,6 +7,7 @@ from typing import Final
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
+from medmost.domain.pair_ids import parse_pair_id
 from medmost.domain.record import BOTH
 from medmost.domain.states import PairState
 from medmost.domain.values import parse
@@ -19,8 +20,8 @@ from medmost.store.transaction import Transaction
 _MASKED_KEY_STATES: Final = (*MANUAL_REVIEW_STATES, PairState.CONFLICT, PairState.FOREIGN, PairState.BEHIND)
 """The states in which lists identify records by a masked key."""
 _MAX_COMPARED: Final = 5000
-_PAIR_ID: Final = re.compile(r"(?:№ *)?([0-9]{1,18})(?::(?:gosuslugi|emias))?")
-"""Matches a pair ID as displayed in lists, or a delivery ID."""
+_DELIVERY_SUFFIX: Final = re.compile(r":(?:gosuslugi|emias)$")
+"""A delivery ID is a pair ID with this suffix."""
 
 
 def find_pair_ids(tx: Transaction, app: App, name: str) -> list[int]:
@@ -70,8 +71,8 @@ def patients_with_snils(tx: Transaction, app: App, snils: str) -> set[bytes]:
 
 def _find_by_identifier(tx: Transaction, app: App, name: str) -> list[int]:
     """Return the pairs whose pair ID, remote ID or masked key is `name`."""
-    match = _PAIR_ID.fullmatch(name)
-    matches = set(pairs.by_ids(tx, app.context.cipher, [int(match[1])])) if match else set()
+    pair = parse_pair_id(_DELIVERY_SUFFIX.sub("", name))
+    matches = set() if pair is None else set(pairs.by_ids(tx, app.context.cipher, [pair]))
     for kind in app.context.mappings:
         for side in BOTH:
             matches |= set(refs.pair_ids(tx, kind, side, [name]).values())

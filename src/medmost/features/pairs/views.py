@@ -35,7 +35,6 @@ from medmost.web.rendering import render_screen
 
 WAITING: Final = ("quarantined", "ambiguous", "refused", "invalid", INSURANCE, "foreign")
 PAGE_SIZE: Final = 50
-MAX_CAUSES: Final = 8
 MAX_REFS_IN_MESSAGE: Final = 50
 MAX_VALUE_LENGTH: Final = 100
 
@@ -51,7 +50,7 @@ async def waiting(request: WebRequest, ports: Ports) -> Response[str]:
         ListPairs(**to_operation_fields(request, query), limit=PAGE_SIZE + 1, values=values)
     )
     next_cursor = rows[PAGE_SIZE - 1].pair if len(rows) > PAGE_SIZE else None
-    causes = await _causes(request, ports, query) if query.get("state") == "invalid" else []
+    causes = await _causes(request, ports, query) if query.get("state") in (None, "invalid") else []
     return render_screen(
         request,
         "waiting.html",
@@ -61,7 +60,6 @@ async def waiting(request: WebRequest, ports: Ports) -> Response[str]:
         kinds=await kinds_of(ports),
         states=WAITING,
         causes=causes,
-        most_causes=MAX_CAUSES,
         names=await record_names(request, ports, [row.pair for row in rows[:PAGE_SIZE]]),
         mark=change_marker,
         hands=await assignments_of(ports),

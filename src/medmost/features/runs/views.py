@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 from litestar import Response, get, post
 from litestar.exceptions import NotFoundException
@@ -134,6 +135,16 @@ async def run(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -
         plan_in_words=plan_in_words,
         one=details,
         report=report,
+        count_rows=_count_rows(report.get("kinds") or {}),
         findings=findings[:MAX_LISTED_FINDINGS],
         count=len(findings),
     )
+
+
+def _count_rows(kinds: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, int]]:
+    """Return an audit's counts by category and then by kind, without the categories that are all zero."""
+    names = dict.fromkeys(
+        name for counts in kinds.values() for name, count in counts.items() if isinstance(count, int)
+    )
+    rows = {name: {kind: counts.get(name, 0) for kind, counts in kinds.items()} for name in names}
+    return {name: row for name, row in rows.items() if any(row.values())}

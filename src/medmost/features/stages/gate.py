@@ -221,7 +221,7 @@ _CRITERION_LABELS: Final[dict[CriterionName, tuple[str, str]]] = {
     "step": ("дней на нынешней доле", "days in the present share"),
     "outages": ("пережитых перерывов этой системы", "outages of this system lived through"),
     "freshness": ("секунд от ввода до чтения", "seconds from an entry to our reading it"),
-    "conflicts": ("противоречий ждут решения дольше срока", "conflicts that wait for a person for too long"),
+    "conflicts": ("конфликтов ожидают решения дольше срока", "conflicts that wait for a person for too long"),
     "audit": (
         "необъяснённых различий в последней сверке (medmost audit)",
         "differences of the last audit that nobody explained (medmost audit)",

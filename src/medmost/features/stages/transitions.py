@@ -82,7 +82,7 @@ def approve(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str
     if proposal.proposed_by == actor:
         raise Fatal(
             "MM-STAGE-SAME",
-            f"Предложение сделал тот же человек ({actor}): открывает другой",
+            f"Предложение создал тот же пользователь ({actor}): утвердить должен другой",
             f"the same user ({actor}) proposed this stage; a different user must approve it",
         )
     stage = Stage(proposal.stage)

@@ -21,7 +21,7 @@ document.fonts.ready.then(() => {
       width: box.clientWidth, height: box.clientHeight, legend: { show: false }, cursor: { show: false },
       scales: { y: { range: (_, low, high) => [0, (high || 1) * 1.1] } },
       axes: [
-        { ...axis, size: 24, values: (_, ticks) => ticks.map((at) => day.format(at * 1000)) },
+        { ...axis, size: 24, values: (_, ticks) => ticks.map((at) => day.format(at * 1000)).map((label, index, all) => label === all[index - 1] ? "" : label) },
         { ...axis, size: 48, values: (_, ticks) => ticks.map((tick) => number.format(tick)) },
       ],
       series: [{}, ...data.lines.map(([, tone]) => ({ stroke: colour(tone), width: 1.5, points: { size: 5 } }))],

@@ -49,7 +49,7 @@ def test_html_is_russian_by_default_and_escaped(report: AuditReport, tmp_path: P
     assert "<b>щёлк</b>" not in page
     assert "Нет в ЕМИАС" in page
     assert "Полис" in page
-    assert "противоречие" in page
+    assert "конфликт" in page
     assert not re.search(r"<script|https?://(?!evil)", page)
 
 

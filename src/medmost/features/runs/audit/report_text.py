@@ -39,7 +39,7 @@ _LABELS: Final[dict[str, tuple[str, str]]] = {
     "none": ("Нет", "None"),
     "more": ("Показаны не все: см. число в таблице", "Not all are listed: see the number in the table"),
     "plan": ("Что сделает исправление", "What a repair would do"),
-    "by_person": ("решает человек", "a person decides"),
+    "by_person": ("решает оператор", "a person decides"),
     "at_gosuslugi": ("Госуслуги", "Gosuslugi"),
     "at_emias": ("ЕМИАС", "EMIAS"),
     "to_create": ("создать", "create"),
@@ -100,7 +100,7 @@ _LABELS: Final[dict[str, tuple[str, str]]] = {
     "enter_emias": ("внести в ЕМИАС", "enter at EMIAS"),
     "correct": ("исправить там, где внесено неверно", "correct where it was entered wrong"),
     # Open states that explain a difference
-    "conflict": ("противоречие", "conflict"),
+    "conflict": ("конфликт", "conflict"),
     "refused": ("отказ системы", "refused"),
     "document": ("документ ждёт подписи или РЭМД", "document waits for a signature or РЭМД"),
     "ambiguous": ("возможный дубль", "possible duplicate"),

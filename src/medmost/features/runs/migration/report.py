@@ -43,7 +43,7 @@ _LABELS: Final[dict[str, tuple[str, str]]] = {
     "create": ("Создать", "Create"),
     "update": ("Изменить", "Update"),
     "delete": ("Удалить", "Delete"),
-    "differ": ("Расходятся: решит человек", "Differ: a person decides"),
+    "differ": ("Расходятся: решает оператор", "Differ: a person decides"),
     "refuse": ("Не связывать: возможный дубль или отказ", "Not linked: ambiguous or refused"),
     "invalid": ("Не подходят под сопоставление", "Do not fit the mapping"),
     "foreign": ("Посторонние: есть только там, где их не заводят", "Foreign: only where none is made"),

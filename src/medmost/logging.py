@@ -31,6 +31,7 @@ _HIDDEN_KEYS: Final = frozenset(
     for key in group
 )
 _SNILS_PLAIN: Final = re.compile(r"(?<!\d)\d{11}(?!\d)")
+_CERTIFICATE_NUMBER: Final = re.compile(r"(?<!\d)\d{3}([ -]?)\d{3}\1\d{3}(?!\d)")
 _PATTERNS: Final = tuple(
     (re.compile(pattern, re.IGNORECASE), replacement)
     for pattern, replacement in (
@@ -51,6 +52,14 @@ def mask(text: str) -> str:
     for pattern, replacement in _PATTERNS:
         text = pattern.sub(replacement, text)
     return _SNILS_PLAIN.sub(_mask_eleven_digits, text)
+
+
+def mask_user_text(text: str) -> str:
+    """Mask text that a user typed, including nine digits, which can be a temporary insurance certificate.
+
+    Log messages are not masked this way, because they contain other nine-digit numbers, such as sizes.
+    """
+    return _CERTIFICATE_NUMBER.sub("*********", mask(text))
 
 
 def _mask_eleven_digits(match: re.Match[str]) -> str:
@@ -155,6 +164,9 @@ def configure(json: bool, level: int = logging.INFO) -> None:
     root.handlers[:] = [handler]
     root.setLevel(logging.WARNING)
     logging.getLogger("medmost").setLevel(level)
+    # The broker clients log every reconnection attempt. medmost logs each outage once, with its cause.
+    for name in ("aiormq", "aio_pika", "aiokafka"):
+        logging.getLogger(name).setLevel(logging.CRITICAL)
     structlog.configure(
         processors=[
             structlog.stdlib.filter_by_level,

@@ -104,6 +104,8 @@ class Console(_Section, frozen=True, kw_only=True):
             reason. 0 disables the limit.
         undo_seconds: How long a decision is delayed before anything is sent, so that the user can undo it.
         trusted_proxies: The addresses or networks whose `X-Forwarded-For` header is believed.
+        api_approval: Whether a second user must approve held deletions that an API token releases. By
+            default, approval is required unless the database was upgraded directly from release 0.1.0.
     """
 
     host: str = "127.0.0.1"
@@ -113,6 +115,7 @@ class Console(_Section, frozen=True, kw_only=True):
     cards_an_hour: int = 200
     undo_seconds: int = 10
     trusted_proxies: tuple[str, ...] = ("127.0.0.1", "::1")
+    api_approval: bool | None = None
 
     @property
     def url(self) -> str:
@@ -144,7 +147,7 @@ class OpenId(_Section, frozen=True, kw_only=True):
     proxy_password: str = ""
     scopes: str = "openid profile"
     name_claim: str = "preferred_username"
-    role_claim: str = "groups"
+    role_claim: str = "groups"  # a claim name, or a dotted path such as `realm_access.roles`
     roles: dict[str, RoleName] = {}
     second_factor: tuple[str, ...] = ("mfa",)
 
@@ -251,6 +254,7 @@ class Notices(_Section, frozen=True, kw_only=True):
         hosts: The hosts (``host`` or ``host:port``) that are allowed in addresses entered in the console, in
             addition to those in `contacts.people`. None allows any internet host.
         mail, telegram, phone: Apprise URL templates, with ``{to}`` as the placeholder for the recipient.
+        ca: A CA bundle to trust for email, in addition to the system's default.
     """
 
     quiet: float = 15
@@ -264,6 +268,7 @@ class Notices(_Section, frozen=True, kw_only=True):
     mail: str = ""
     telegram: str = ""
     phone: str = ""
+    ca: str = ""
 
     @property
     def ways(self) -> dict[ContactMethod, str]:

@@ -96,3 +96,14 @@ def test_current_database_opens_without_importing_alembic(tmp_path: Path) -> Non
     )
     script += "sys.exit('alembic' in sys.modules or 'sqlalchemy' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", script, str(path)], check=False, timeout=30).returncode == 0
+
+
+@pytest.mark.parametrize(("revision", "release"), [("0016", "0.1.0"), ("0034", "0.2.0"), (None, None)])
+def test_upgrade_records_the_previous_release(tmp_path: Path, revision, release) -> None:
+    path = tmp_path / "state.db"
+    if revision:
+        older_state(path, revision)
+    upgrade.upgrade(path, keep_copy=False)
+    with closing(sqlite3.connect(path)) as connection:
+        stored = dict(connection.execute("SELECT name, value FROM setting"))
+    assert stored.get(upgrade.UPGRADED_FROM) == release

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from litestar import post
+from litestar import Response, post
 from litestar.params import JSONBody
 from msgspec import Meta, Struct, structs
 
-from medmost.features.brakes.schemas import BrakeReleased, ReleaseBrakes
+from medmost.features.brakes.schemas import BrakeReleased, ReleaseAccepted, ReleaseBrakes
 from medmost.operations.base import Short
+from medmost.web.guards import WebRequest
 from medmost.web.params import Id, Ports
-from medmost.web.responses import route_options
+from medmost.web.responses import response_specs, route_options
 
 
 class LetThrough(Struct, forbid_unknown_fields=True, kw_only=True):
@@ -22,7 +23,16 @@ class LetThrough(Struct, forbid_unknown_fields=True, kw_only=True):
     kind: Short | None = None
 
 
-@post("/api/v1/brakes/{id_:int}/release", status_code=200, **route_options(ReleaseBrakes, "work"))
-async def release(ports: Ports, id_: Id, data: JSONBody[LetThrough | None] = None) -> BrakeReleased:
+_OPTIONS = route_options(ReleaseBrakes, "work") | {
+    "responses": response_specs(BrakeReleased, 202, "Pending approval by a second user")
+}
+
+
+@post("/api/v1/brakes/{id_:int}/release", status_code=200, **_OPTIONS)
+async def release(
+    request: WebRequest, ports: Ports, id_: Id, data: JSONBody[LetThrough | None] = None
+) -> Response[BrakeReleased]:
     """Release a brake. If deletions need approval by a second user, return the ID of the proposal."""
-    return await ports.run(ReleaseBrakes([id_], **structs.asdict(data or LetThrough())))
+    by_token = request.app.state.gate.cookie not in request.cookies
+    result = await ports.run(ReleaseBrakes([id_], **structs.asdict(data or LetThrough()), by_token=by_token))
+    return Response(result, status_code=202 if isinstance(result, ReleaseAccepted) else 200)

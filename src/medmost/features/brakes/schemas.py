@@ -100,12 +100,18 @@ class BrakeReleased(Struct, omit_defaults=True):
         let_through: The number of individually released changes.
         open_kind: The kind that was released, if only one was.
         proposal: The ID of the proposal, if deletions need approval. In that case, nothing was released.
+        pending: True if the release awaits approval, and the safety stop is still active.
     """
 
     released: list[int]
     let_through: int = 0
     open_kind: str = ""
     proposal: int | None = None
+    pending: bool = False
+
+
+class ReleaseAccepted(BrakeReleased):
+    """A pending release that the API reports with the status 202."""
 
 
 @operation("brakes.release", Right.WORK)
@@ -114,10 +120,11 @@ class ReleaseBrakes(WriteOperation[BrakeReleased]):
 
     `reason` explains why it is safe to resume. `only` releases individual changes. `kind` releases one kind
     from a brake that applies to all kinds. Deletions need approval by a second user, unless the request comes
-    from the command line.
+    from the command line, or from an API token (`by_token`) while `console.api_approval` is off.
     """
 
     ids: list[int]
     reason: Short = ""
     only: Annotated[list[Short], Meta(max_length=5000)] = field(default_factory=list)
     kind: Short | None = None
+    by_token: bool = False

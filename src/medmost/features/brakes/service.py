@@ -24,6 +24,7 @@ from medmost.features.brakes.schemas import (
     HeldChanges,
     HeldField,
     ListBrakes,
+    ReleaseAccepted,
     ReleaseBrakes,
     ShowBrake,
 )
@@ -36,7 +37,8 @@ from medmost.features.common.service import (
     resolve_kinds,
 )
 from medmost.features.status.collect import brakes_status
-from medmost.logging import mask
+from medmost.logging import mask_user_text
+from medmost.store import settings
 from medmost.store.controls import brakes, bulk_proposals, held_changes
 from medmost.store.controls.brakes import Brake as StoredBrake
 from medmost.store.controls.bulk_proposals import Bulk
@@ -44,6 +46,7 @@ from medmost.store.controls.held_changes import HeldDelivery
 from medmost.store.history import journal
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
+from medmost.store.schema.upgrade import UPGRADED_FROM
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import mapping_versions
 from medmost.sync.guards import brakes as brake_checks
@@ -151,9 +154,14 @@ def _release_or_propose(tx: Transaction, app: App, request: ReleaseBrakes) -> Br
         if len(active) != 1:
             raise _not_held_error(request.ids)
         _check_held(tx, app, active[0], request)
-    if not request.alone and (deletions := _deletions(tx, app, active, request)):
-        return BrakeReleased([], proposal=_propose(tx, app, request, deletions))
-    return _release(tx, app, active, request, deletes=request.alone)
+    # Until an administrator sets `console.api_approval`, the API behaves as it did before the upgrade.
+    approval = app.config.console.api_approval
+    previous_release = settings.setting(tx, UPGRADED_FROM) if approval is None else None
+    immediate = request.alone or (request.by_token and (approval is False or previous_release == "0.1.0"))
+    if not immediate and (deletions := _deletions(tx, app, active, request)):
+        result = BrakeReleased if previous_release == "0.2.0" else ReleaseAccepted
+        return result([], proposal=_propose(tx, app, request, deletions), pending=True)
+    return _release(tx, app, active, request, deletes=immediate)
 
 
 def _get_active(tx: Transaction, ids: Collection[int]) -> list[StoredBrake]:
@@ -212,7 +220,7 @@ def _kinds_held(app: App, active: Collection[StoredBrake]) -> list[str]:
 def _release(
     tx: Transaction, app: App, active: list[StoredBrake], request: ReleaseBrakes, *, deletes: bool
 ) -> BrakeReleased:
-    reason = mask(request.reason.strip()[:MAX_REASON_LENGTH])
+    reason = mask_user_text(request.reason.strip()[:MAX_REASON_LENGTH])
     if not request.only and (not request.kind or active[0].kind == request.kind):
         remapped_kinds = [brake.kind for brake in active if brake.code == mapping_versions.CODE]
         mapping_versions.approve(tx, app.context, remapped_kinds, request.actor)
@@ -241,7 +249,7 @@ def _propose(tx: Transaction, app: App, request: ReleaseBrakes, deletions: dict[
     """Store the release as a proposal that lists the deletions for a second user, and return its ID."""
     parameters: dict[str, Any] = {
         "ids": request.ids,
-        "reason": mask(request.reason.strip()[:MAX_REASON_LENGTH]),
+        "reason": mask_user_text(request.reason.strip()[:MAX_REASON_LENGTH]),
     }
     parameters |= {"only": request.only} if request.only else {}
     parameters |= {"kind": request.kind} if request.kind else {}
@@ -288,7 +296,8 @@ def check_proposal(tx: Transaction, app: App, bulk: Bulk) -> None:
     """
     request = _request_from_proposal(bulk, "")
     deletions = _deletions(tx, app, brakes.by_ids(tx, request.ids), request)
-    new_deletions = Counter(kind for id_, kind in deletions.items() if id_ not in set(bulk.items))
+    proposed = set(bulk.items)
+    new_deletions = Counter(kind for id_, kind in deletions.items() if id_ not in proposed)
     for kind, count in new_deletions.items():
         if guard.deletes(count, brake_checks.count_pairs(tx, kind), app.context.limits.deletes).stops:
             raise Fatal(

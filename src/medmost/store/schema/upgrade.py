@@ -27,6 +27,10 @@ INITIAL_MIN_REVISION = "0016"
 
 The current minimum revision is stored in the comment on the ``alembic_version`` table.
 """
+RELEASES = {"0016": "0.1.0", "0034": "0.2.0"}
+"""The version of each release by its schema revision."""
+UPGRADED_FROM = "upgraded_from"
+"""The setting with the release that the database was first upgraded from. Some defaults depend on it."""
 
 
 def upgrade(path: Path, *, keep_copy: bool = True) -> None:
@@ -182,7 +186,7 @@ def _migrate(
     from alembic import command
     from alembic.config import Config
     from alembic.script import ScriptDirectory
-    from sqlalchemy import URL, create_engine, event
+    from sqlalchemy import URL, create_engine, event, text
     from sqlalchemy.exc import DBAPIError
     from sqlalchemy.pool import NullPool, StaticPool
 
@@ -204,6 +208,9 @@ def _migrate(
         with engine.connect() as connection:
             config.attributes["connection"] = connection
             command.upgrade(config, target)
+            if current in RELEASES:
+                record = "INSERT INTO setting (name, value) VALUES (:name, :value) ON CONFLICT DO NOTHING"
+                connection.execute(text(record), {"name": UPGRADED_FROM, "value": RELEASES[current]})
             if server is not None:
                 min_revision = max(
                     [

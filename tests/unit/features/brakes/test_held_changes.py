@@ -9,8 +9,11 @@ from typing import Any
 
 import pytest
 
+from medmost.config.settings import Console
 from medmost.domain.errors import Fatal
+from medmost.store import settings
 from medmost.store.controls import brakes
+from medmost.store.schema.upgrade import UPGRADED_FROM
 from support.console.server import Office, office, policy
 
 REASON = "клиника подтвердила"
@@ -121,11 +124,45 @@ async def test_one_kind_can_be_released_from_a_global_stop(here: Office) -> None
     assert (await show_stop(here, stop))["open_kinds"] == ["policy"]
 
 
+@pytest.mark.parametrize(
+    ("upgraded_from", "approval", "by_token", "status", "released"),
+    [
+        ("0.1.0", None, True, 200, True),
+        ("0.1.0", None, False, 202, False),
+        ("0.1.0", True, True, 202, False),
+        ("0.2.0", None, True, 200, False),
+        (None, None, True, 202, False),
+        (None, False, True, 200, True),
+    ],
+)
+async def test_api_release_of_deletes_works_as_before_the_upgrade(
+    tmp_path: Path, upgraded_from, approval, by_token, status, released
+) -> None:
+    async with office(tmp_path, console=Console(api_approval=approval)) as here:
+        if upgraded_from:
+            await here.town.database.write(lambda tx: settings.set_setting(tx, UPGRADED_FROM, upgraded_from))
+        stop, _ = await stop_with_changes(here, deleted=2)
+        async with here.browser("senior") as senior:
+            headers = {"X-CSRF-Token": senior.mark}
+            if by_token:
+                (token,) = (
+                    c.value for c in senior.session.cookie_jar if c.key == here.console.state.gate.cookie
+                )
+                headers = {"Authorization": f"Bearer {token}"}
+                senior.session.cookie_jar.clear()
+            async with senior.session.post(f"/api/v1/brakes/{stop}/release", headers=headers) as response:
+                body = await response.json()
+        await here.town.settles()
+        assert (response.status, body["released"] == [stop]) == (status, released)
+        assert ("proposal" in body, body.get("pending", False)) == (not released, not released)
+        assert len(here.town.gosuslugi.refs("policy")) == (0 if released else 2)
+
+
 async def test_releasing_deletes_needs_a_second_user(here: Office) -> None:
     stop, _ = await stop_with_changes(here, changed=1, deleted=2)
     async with here.browser("operator") as operator, here.browser("senior") as senior:
-        _, response = await operator.ask("POST", f"/api/v1/brakes/{stop}/release", {"reason": REASON})
-        assert response["released"] == []
+        status, response = await operator.ask("POST", f"/api/v1/brakes/{stop}/release", {"reason": REASON})
+        assert (status, response["released"], response["pending"]) == (202, [], True)
         await here.town.settles()
         assert len(here.town.gosuslugi.refs("policy")) == 3
         _, proposal = await senior.ask("GET", f"/api/v1/bulk/{response['proposal']}")

@@ -194,13 +194,13 @@ async def test_mismatched_topology_is_rejected_with_queue_name() -> None:
         await other.close()
 
 
-async def test_a_topic_with_few_partitions_gets_more() -> None:
-    """The broker creates such a topic automatically if a client requests a deleted one."""
+async def test_an_existing_topic_is_used_with_the_partitions_that_it_has() -> None:
+    """Adding partitions would need the `Alter` permission."""
     prefix = f"t{secrets.token_hex(4)}"
     narrow, wide = made("kafka", prefix, 1), made("kafka", prefix, 6)
     try:
         await narrow.prepare()
-        for _ in range(20):  # until the client sees the new partitions
+        for _ in range(20):  # until the client sees the new topic
             try:
                 await wide.publish(TOPIC, range(1, 13))
                 break
@@ -213,6 +213,7 @@ async def test_a_topic_with_few_partitions_gets_more() -> None:
             assert batch is not None
             refs |= set(batch.refs)
             await batch.ack()
+        assert consumer._consumer.partitions_for_topic(f"{prefix}.{TOPIC}") == {0}
         await consumer.close()
     finally:
         await narrow.close()

@@ -9,6 +9,7 @@ from secrets import token_hex
 
 import psycopg
 import pytest
+from yarl import URL
 
 from contract.queue_lines import TOPIC
 from medmost.domain.errors import Transient, Unusable
@@ -65,7 +66,7 @@ async def test_references_go_through_tls(name: str, sasl: str) -> None:
 @pytest.mark.parametrize(("name", "sasl"), KINDS[:2])
 async def test_broker_with_untrusted_certificate_is_rejected(name: str, sasl: str) -> None:
     broker_queue = queue(secure(name)[0], "", sasl)
-    with pytest.raises(Transient, match="MM-QUEUE-LOST"):
+    with pytest.raises(Transient, match=r"MM-QUEUE-LOST.*TLS.*queue\.ca"):
         await broker_queue.prepare()
     await broker_queue.close()
 
@@ -77,6 +78,14 @@ async def test_revoked_password_is_reported(name: str, sasl: str) -> None:
     with pytest.raises(Transient, match="MM-QUEUE-ACCESS") as refused:
         await broker_queue.prepare()
     assert url.partition("@")[0].rpartition(":")[2] not in refused.value.ru
+    await broker_queue.close()
+
+
+async def test_inaccessible_virtual_host_is_reported() -> None:
+    url, ca = secure("rabbitmq")
+    broker_queue = queue(str(URL(url).with_path("/other")), ca, "PLAIN")
+    with pytest.raises(Transient, match=r"MM-QUEUE-ACCESS.*virtual host"):
+        await broker_queue.prepare()
     await broker_queue.close()
 
 

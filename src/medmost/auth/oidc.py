@@ -75,6 +75,7 @@ class Provider:
         self._metadata: dict[str, Any] = {}
         self._keys: KeySet | None = None
         self._metadata_expires_at = 0.0
+        self._logged_failure = ""
 
     def renew_secret(self, settings: OpenId) -> None:
         """Use the client secret from `settings` for subsequent requests."""
@@ -153,7 +154,8 @@ class Provider:
             form["client_secret"] = secret
         response = await self._request("POST", str(metadata["token_endpoint"]), form, headers)
         claims = await self._validate_id_token(str(response.get("id_token", "")), attempt.nonce)
-        groups = claims.get(self._settings.role_claim, [])
+        self._logged_failure = ""
+        groups = _claim(claims, self._settings.role_claim)
         groups = [groups] if isinstance(groups, str) else groups if isinstance(groups, list) else []
         auth_time, factors = claims.get("auth_time"), claims.get("amr")
         factors = [*factors, claims.get("acr")] if isinstance(factors, list) else [factors, claims.get("acr")]
@@ -206,9 +208,9 @@ class Provider:
                 "GET", f"{self._settings.issuer.rstrip('/')}/.well-known/openid-configuration"
             )
             if str(metadata.get("issuer")).rstrip("/") != self._settings.issuer.rstrip("/"):
-                raise _unavailable("issuer mismatch")
+                raise self._log_once(_unavailable("its issuer differs from openid.issuer"))
             if missing := [name for name in _REQUIRED_METADATA if not isinstance(metadata.get(name), str)]:
-                raise _unavailable(f"metadata is missing {missing[0]}")
+                raise self._log_once(_unavailable(f"metadata is missing {missing[0]}"))
             self._keys = parse_signing_keys(
                 (await self._request("GET", str(metadata["jwks_uri"]))).get("keys")
             )
@@ -241,17 +243,40 @@ class Provider:
                     allow_redirects=False,
                 ) as response,
             ):
+                if response.status == 401 and form is not None:  # RFC 6749 §5.2; the body may be empty
+                    raise self._log_once(_client_rejected())
                 body = await response.json(content_type=None)
-                if response.status == 400 and form is not None:
+                if response.status == 400 and form is not None and isinstance(body, dict):
+                    if body.get("error") in ("invalid_client", "unauthorized_client"):
+                        raise self._log_once(_client_rejected())
                     log.warning(
                         "OpenID provider rejected the authorization code", why=str(body.get("error", ""))[:40]
                     )
                     return {}
                 if response.status != 200 or not isinstance(body, dict):
-                    raise _unavailable(f"unexpected response, HTTP {response.status}")
+                    raise self._log_once(_unavailable(f"unexpected response, HTTP {response.status}"))
                 return body
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
-            raise _unavailable(type(error).__name__, diagnose_connection(error, "openid.issuer")) from error
+            cause = diagnose_connection(error, "openid.issuer")
+            raise self._log_once(_unavailable(type(error).__name__, cause)) from error
+
+    def _log_once(self, error: Transient) -> Transient:
+        """Log a failure unless it repeats the previous one since the last successful sign-in."""
+        if error.en != self._logged_failure:
+            self._logged_failure = error.en
+            log.warning("OpenID sign-in is unavailable", code=error.code, why=error.en)
+        return error
+
+
+def _claim(claims: dict[str, Any], path: str) -> Any:
+    """Return the claim with this name or at this dotted path. A claim's own name can contain dots."""
+    if path in claims:
+        return claims[path]
+    for name, value in claims.items():
+        is_parent = isinstance(value, dict) and path.startswith(f"{name}.")
+        if is_parent and (found := _claim(value, path.removeprefix(f"{name}."))) is not None:
+            return found
+    return None
 
 
 def _signed_claims(token: str, keys: KeySet) -> dict[str, Any]:
@@ -302,8 +327,19 @@ def _expired() -> Refused:
 
 
 def _unavailable(reason: str, cause: ConnectionProblem | None = None) -> Transient:
-    """Log a provider failure and return the error to raise. `cause` is the network problem, if known."""
-    ru = "поставщик входа не отвечает как должен" if cause is None else f"поставщик входа: {cause.ru}"
-    en = "the OpenID provider is unavailable" if cause is None else f"the OpenID provider: {cause.en}"
-    log.warning("OpenID provider unavailable", why=reason if cause is None else cause.en)
+    """Return the error for a provider failure. `cause` is the network problem, if known."""
+    ru = f"провайдер OpenID недоступен ({reason})" if cause is None else f"провайдер OpenID: {cause.ru}"
+    en = (
+        f"the OpenID provider is unavailable ({reason})"
+        if cause is None
+        else f"the OpenID provider: {cause.en}"
+    )
     return Transient("MM-OPENID-DOWN", ru, en)
+
+
+def _client_rejected() -> Transient:
+    return Transient(
+        "MM-OPENID-DOWN",
+        "провайдер OpenID отклонил учётные данные medmost: проверьте openid.client_id и openid.client_secret",
+        "the OpenID provider rejected medmost's credentials: check openid.client_id and openid.client_secret",
+    )

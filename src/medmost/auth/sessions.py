@@ -22,7 +22,7 @@ from medmost.auth.throttle import AttemptThrottle
 from medmost.auth.view_limits import RecordViewLimiter
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal, Refused
-from medmost.logging import mask
+from medmost.logging import mask_user_text
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
@@ -396,7 +396,7 @@ class Auth:
 
     async def record_view_reason(self, user: SignedInUser, reason: str) -> None:
         """Record the user's reason in the journal and lift the view limit for one hour."""
-        masked_reason = mask(reason.strip()[:500])
+        masked_reason = mask_user_text(reason.strip()[:500])
         await self._database.write(
             lambda tx: self._write_journal(tx, "cards.reason", user.name, reason=masked_reason)
         )

@@ -336,6 +336,8 @@ def _find_references(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
         yield from (
             (notices, name, ("notices", name)) for name in ("heartbeat", *CONTACT_METHODS) if name in notices
         )
+        if notices.get("ca"):
+            yield notices, "ca", ("notices", "ca")
     contacts = values.get("contacts")
     people = contacts.get("people") if isinstance(contacts, dict) else None
     for person_index, person in enumerate(people if isinstance(people, list) else ()):

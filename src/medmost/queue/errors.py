@@ -2,7 +2,27 @@
 
 from __future__ import annotations
 
+import socket
+import ssl
+
 from medmost.domain.errors import Fatal, Transient
+
+
+def connection_failed(broker: str, error: BaseException) -> Transient:
+    """Return the error for a failed connection, naming the network problem that caused it."""
+    cause: BaseException | None = error
+    while cause is not None:
+        match cause:
+            case ssl.SSLCertVerificationError():
+                return broker_unavailable(broker, f"TLS: {cause.verify_message}; queue.ca")
+            case ssl.SSLError():
+                return broker_unavailable(broker, f"TLS: {cause.reason}")
+            case socket.gaierror():
+                return broker_unavailable(broker, f"DNS: {cause.strerror}")
+            case ConnectionRefusedError():
+                return broker_unavailable(broker, "connection refused")
+        cause = cause.__cause__ or cause.__context__
+    return broker_unavailable(broker, type(error).__name__)
 
 
 def broker_unavailable(broker: str, reason: str) -> Transient:
@@ -21,6 +41,16 @@ def access_denied(broker: str) -> Transient:
         "пока доставка идёт прямо из базы состояния",
         f"{broker} rejected the username or password: check queue.url; "
         "until then, deliveries are read directly from the state database",
+    )
+
+
+def permission_denied(broker: str, permission: str) -> Transient:
+    return Transient(
+        "MM-QUEUE-ACCESS",
+        f"{broker}: у пользователя из queue.url нет разрешения ({permission}); "
+        "пока задания читаются прямо из базы данных",
+        f"{broker}: the user in queue.url lacks a permission ({permission}); "
+        "until it is granted, deliveries are read directly from the state database",
     )
 
 

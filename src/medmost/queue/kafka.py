@@ -29,7 +29,7 @@ from medmost.queue.kafka_topics import (
     connection_settings,
     diagnose_error,
     ensure_topics,
-    trouble,
+    translate_error,
 )
 
 log = structlog.get_logger()
@@ -37,6 +37,7 @@ TIMEOUT_SECONDS = 10.0
 SESSION_SECONDS = 10.0
 """Session timeout. If a consumer sends no heartbeat for this long, its partitions are reassigned."""
 PARTITIONS = 12
+"""The number of partitions of a topic that medmost creates."""
 
 
 class Kafka:
@@ -75,20 +76,12 @@ class Kafka:
 
     async def publish(self, topic: str, refs: Sequence[int]) -> None:
         producer, name = await self._get_producer(), self._topic(topic)
-        by_partition: defaultdict[int, list[int]] = defaultdict(list)
-        for ref in refs:
-            by_partition[ref % self._partitions].append(ref)  # one partition per pair preserves its order
-        bodies = [
-            (partition, body)
-            for partition, partition_refs in by_partition.items()
-            for body in encode_messages(partition_refs)
-        ]
         try:
-            await asyncio.wait_for(_send_all(producer, name, bodies), self._timeout_seconds)
+            await asyncio.wait_for(_send_all(producer, name, refs), self._timeout_seconds)
         except (*CLIENT_ERRORS, AssertionError) as error:
             # aiokafka asserts that the partition exists. A deleted and recreated topic may have too few.
             await self._close_producer()
-            raise trouble(error) from error
+            raise translate_error(error, "Write") from error
 
     async def consume(self, topic: str) -> KafkaConsumer:
         await self._get_producer()  # ensure that the topics exist
@@ -108,7 +101,7 @@ class Kafka:
             await asyncio.wait_for(consumer.start(), self._timeout_seconds + SESSION_SECONDS)
         except CLIENT_ERRORS as error:
             await _stop(consumer, self._timeout_seconds)
-            raise trouble(error) from error
+            raise translate_error(error, "Read") from error
         return KafkaConsumer(consumer, self, f"{self._prefix}.dead", self._timeout_seconds)
 
     async def dead_letter(self, topic: str, body: bytes) -> None:
@@ -118,7 +111,7 @@ class Kafka:
                 (await self._get_producer()).send_and_wait(topic, body), self._timeout_seconds
             )
         except CLIENT_ERRORS as error:
-            raise trouble(error) from error
+            raise translate_error(error, "Write") from error
 
     async def close(self) -> None:
         await self._close_producer()
@@ -175,7 +168,7 @@ class KafkaConsumer:
             if not fetched and await self._is_topic_missing():
                 raise broker_unavailable(NAME, "the topic no longer exists")
         except CLIENT_ERRORS as error:
-            raise trouble(error) from error
+            raise translate_error(error, "Read") from error
         refs: list[int] = []
         first_offsets: dict[TopicPartition, int] = {}
         next_offsets: dict[TopicPartition, int] = {}
@@ -251,11 +244,20 @@ class KafkaBatch:
                 "Kafka partitions were reassigned, skipping the offset commit", error=type(error).__name__
             )
         except CLIENT_ERRORS as error:
-            raise trouble(error) from error
+            raise translate_error(error, "Read") from error
 
 
-async def _send_all(producer: AIOKafkaProducer, topic: str, bodies: Sequence[tuple[int, bytes]]) -> None:
+async def _send_all(producer: AIOKafkaProducer, topic: str, refs: Sequence[int]) -> None:
     """Enqueue all messages first so that they are sent in few requests, then wait for every confirmation."""
+    partitions = sorted(await producer.partitions_for(topic))
+    by_partition: defaultdict[int, list[int]] = defaultdict(list)
+    for ref in refs:
+        by_partition[partitions[ref % len(partitions)]].append(ref)  # one partition per pair preserves order
+    bodies = [
+        (partition, body)
+        for partition, partition_refs in by_partition.items()
+        for body in encode_messages(partition_refs)
+    ]
     await asyncio.gather(
         *[await producer.send(topic, body, partition=partition) for partition, body in bodies]
     )

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import structlog
-from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
+from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 from aiokafka.conn import create_conn, get_ip_port_afi
 from aiokafka.errors import (
     AuthenticationFailedError,
+    ClusterAuthorizationFailedError,
     GroupAuthorizationFailedError,
-    InvalidPartitionsError,
     KafkaConnectionError,
     KafkaError,
     SaslAuthenticationFailed,
@@ -27,7 +27,7 @@ from aiokafka.errors import (
 
 from medmost.domain.errors import Transient
 from medmost.queue.contract import TOPICS
-from medmost.queue.errors import access_denied, broker_unavailable, queue_full
+from medmost.queue.errors import access_denied, connection_failed, permission_denied, queue_full
 
 log = structlog.get_logger()
 NAME = "Kafka"
@@ -35,13 +35,7 @@ PORT = 9092
 REPLICAS = 3
 RETENTION_MS = 24 * 3600 * 1000
 """Message retention. A reference that is still needed is published again long before a day has passed."""
-_ACCESS_ERRORS = (
-    AuthenticationFailedError,
-    SaslAuthenticationFailed,
-    UnsupportedSaslMechanismError,
-    TopicAuthorizationFailedError,
-    GroupAuthorizationFailedError,
-)
+_ACCESS_ERRORS = (AuthenticationFailedError, SaslAuthenticationFailed)
 CLIENT_ERRORS = (KafkaError, ConnectionError, TimeoutError, OSError)
 _FULL_ERROR_PREFIXES = (
     "RecordListTooLarge",
@@ -54,7 +48,10 @@ _FULL_ERROR_PREFIXES = (
 
 
 async def ensure_topics(settings: Mapping[str, Any], prefix: str, partitions: int, deadline: float) -> None:
-    """Create missing topics and partitions, with as much replication as the number of brokers allows."""
+    """Create missing topics, with as much replication as the number of brokers allows.
+
+    An existing topic is used as it is, so an administrator can create the topics in advance.
+    """
     admin = AIOKafkaAdminClient(request_timeout_ms=int(deadline * 1000), **settings)
     try:
         await asyncio.wait_for(admin.start(), deadline)
@@ -74,30 +71,9 @@ async def ensure_topics(settings: Mapping[str, Any], prefix: str, partitions: in
         ]
         if missing:
             await _create_topics(admin, missing, deadline)
-        await _add_partitions(
-            admin, await admin.describe_topics([name for name in names if name in existing]), partitions
-        )
     finally:
         with suppress(*CLIENT_ERRORS):
             await asyncio.wait_for(admin.close(), deadline)
-
-
-async def _add_partitions(
-    admin: AIOKafkaAdminClient, topics: Iterable[dict[str, Any]], partitions: int
-) -> None:
-    """Add partitions to topics that have too few.
-
-    Most brokers automatically recreate a deleted topic with few partitions when a client requests it. A topic
-    with more partitions than required is not a problem.
-    """
-    undersized = [
-        str(topic["topic"])
-        for topic in topics
-        if not topic["error_code"] and len(topic["partitions"]) < partitions
-    ]
-    if undersized:
-        with suppress(InvalidPartitionsError):  # another process added them first
-            await admin.create_partitions({name: NewPartitions(partitions) for name in undersized})
 
 
 async def _create_topics(admin: AIOKafkaAdminClient, topics: list[NewTopic], deadline: float) -> None:
@@ -105,6 +81,8 @@ async def _create_topics(admin: AIOKafkaAdminClient, topics: list[NewTopic], dea
     response = await admin.create_topics(topics, timeout_ms=int(deadline * 1000))
     for error in response.topic_errors:
         error_class = for_code(error[1])
+        if error_class in (TopicAuthorizationFailedError, ClusterAuthorizationFailedError):
+            raise permission_denied(NAME, f"Create, Describe: topic {error[0]}")
         if error[1] and error_class is not TopicAlreadyExistsError:
             raise error_class(f"{error[0]} could not be created")
 
@@ -140,25 +118,35 @@ def _with_default_port(address: str) -> str:
 
 
 async def diagnose_error(settings: Mapping[str, Any], error: BaseException) -> Transient:
-    """Translate a connection error like `trouble`, but detect authentication failures.
+    """Translate a connection error like `translate_error`, but find its cause first.
 
-    aiokafka does not report why it could not connect to any broker. If SASL is configured, connect to one
-    broker directly to get the underlying error.
+    aiokafka does not report why it could not connect to any broker, so connect to one broker directly to get
+    the underlying error.
     """
-    if isinstance(error, KafkaConnectionError) and settings.get("sasl_mechanism"):
+    if isinstance(error, KafkaConnectionError):
         host, port, _ = get_ip_port_afi(settings["bootstrap_servers"][0])
         options = {name: value for name, value in settings.items() if name != "bootstrap_servers"}
         try:
             (await create_conn(host, port, request_timeout_ms=5000, **options)).close()
         except CLIENT_ERRORS as reason:
-            return trouble(reason)
-    return trouble(error)
+            return translate_error(reason)
+    return translate_error(error)
 
 
-def trouble(error: BaseException) -> Transient:
-    """Translate an aiokafka error into the corresponding `Transient` error."""
+def translate_error(error: BaseException, permission: str = "Describe") -> Transient:
+    """Translate an aiokafka error. `permission` is the topic permission that the failed call needs."""
+    if isinstance(error, TopicAuthorizationFailedError):
+        return permission_denied(
+            NAME, f"{permission}: topic {error.args[0] if error.args else 'queue.prefix'}"
+        )
+    if isinstance(error, GroupAuthorizationFailedError):
+        return permission_denied(NAME, f"Read: group {error.args[0] if error.args else 'queue.prefix'}")
+    if isinstance(error, ClusterAuthorizationFailedError):
+        return permission_denied(NAME, "IdempotentWrite: cluster")
+    if isinstance(error, UnsupportedSaslMechanismError):
+        return permission_denied(NAME, "SASL mechanism; queue.sasl")
     if isinstance(error, _ACCESS_ERRORS):
         return access_denied(NAME)
     if type(error).__name__.startswith(_FULL_ERROR_PREFIXES):
         return queue_full(NAME)
-    return broker_unavailable(NAME, type(error).__name__)
+    return connection_failed(NAME, error)

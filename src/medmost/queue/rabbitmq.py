@@ -28,13 +28,23 @@ from aio_pika.exceptions import (
     ChannelInvalidStateError,
     ChannelPreconditionFailed,
     DeliveryError,
+    InvalidFrameError,
     ProbableAuthenticationError,
     PublishError,
 )
+from aiormq.exceptions import ChannelAccessRefused
 from yarl import URL
 
+from medmost.domain.errors import Transient
 from medmost.queue.contract import TOPICS, decode_message, encode_messages
-from medmost.queue.errors import access_denied, broker_unavailable, queue_full, wrong_topology
+from medmost.queue.errors import (
+    access_denied,
+    broker_unavailable,
+    connection_failed,
+    permission_denied,
+    queue_full,
+    wrong_topology,
+)
 
 log = structlog.get_logger()
 NAME = "RabbitMQ"
@@ -47,7 +57,6 @@ MAX_LENGTH = 10_000
 """Maximum messages per queue. The broker rejects any more, and their deliveries wait in the database."""
 IDLE_CHECK_SECONDS = 10.0
 """Idle time after which a consumer checks that its queue exists. A broker that lost it reports no error."""
-ACCESS_REFUSED_CODE = 403
 _CONNECTION_ERRORS = (
     AMQPError,
     ChannelInvalidStateError,
@@ -113,7 +122,7 @@ class RabbitMQ:
         if not isinstance(error, _CONNECTION_ERRORS):
             raise error
         await self._close_publisher()  # the next call reconnects and declares any missing queue again
-        raise broker_unavailable(NAME, type(error).__name__) from error
+        raise _translate(error) from error
 
     async def consume(self, topic: str) -> RabbitConsumer:
         connection = await self._connect()
@@ -126,7 +135,7 @@ class RabbitMQ:
             await consumer.begin()
         except _CONNECTION_ERRORS as error:
             await _close_connection(connection, self._timeout_seconds)
-            raise broker_unavailable(NAME, type(error).__name__) from error
+            raise _translate(error) from error
         except BaseException:
             await _close_connection(connection, self._timeout_seconds)
             raise
@@ -142,9 +151,7 @@ class RabbitMQ:
         except (AuthenticationError, ProbableAuthenticationError) as error:
             raise access_denied(NAME) from error
         except _CONNECTION_ERRORS as error:
-            if f"{ACCESS_REFUSED_CODE}" in str(error):
-                raise access_denied(NAME) from error
-            raise broker_unavailable(NAME, type(error).__name__) from error
+            raise _translate(error) from error
 
     async def _get_exchange(self) -> AbstractExchange:
         async with self._connect_lock:
@@ -160,7 +167,7 @@ class RabbitMQ:
                 self._exchange = await self._declare(channel)
             except _CONNECTION_ERRORS as error:
                 await self._close_publisher()
-                raise broker_unavailable(NAME, type(error).__name__) from error
+                raise _translate(error) from error
             except BaseException:
                 await self._close_publisher()
                 raise
@@ -293,6 +300,16 @@ async def _close_connection(connection: AbstractConnection, timeout_seconds: flo
     """Close a connection, ignoring errors from a failed closing handshake."""
     with suppress(*_CONNECTION_ERRORS):
         await asyncio.wait_for(connection.close(), timeout_seconds)
+
+
+def _translate(error: BaseException) -> Transient:
+    """Return the error for a failed connection or a missing permission."""
+    if isinstance(error, ChannelAccessRefused):
+        return permission_denied(NAME, _reason(error))
+    # The client reports a rejected virtual host as an unexpected Connection.Close frame.
+    if isinstance(error, InvalidFrameError) and "Connection.OpenOk" in str(error):
+        return permission_denied(NAME, "virtual host")
+    return connection_failed(NAME, error)
 
 
 def _reason(error: BaseException) -> str:

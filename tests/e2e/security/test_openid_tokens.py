@@ -14,6 +14,7 @@ import pytest
 from aiohttp import web
 from joserfc import jwt
 from joserfc.jwk import KeySet, OctKey, RSAKey
+from structlog.testing import capture_logs
 
 from medmost.auth.oidc import LoginAttempt, Provider
 from medmost.config.settings import OpenId
@@ -44,6 +45,7 @@ class FakeProvider:
         }
         self.header, self.key = {"alg": "RS256", "kid": "one"}, PROVIDER_KEY
         self.published_keys, self.extra_metadata = [PROVIDER_KEY], dict[str, Any]()
+        self.rejection: tuple[int, str] | None = None
 
     async def discovery(self, _: web.Request) -> web.Response:
         endpoints = {
@@ -55,6 +57,8 @@ class FakeProvider:
         return web.json_response(KeySet(self.published_keys).as_dict(private=False))
 
     async def token(self, _: web.Request) -> web.Response:
+        if self.rejection:
+            return web.Response(status=self.rejection[0], text=self.rejection[1])
         if self.header["alg"] == "none":
             parts = (
                 urlsafe_b64encode(json.dumps(part).encode()).rstrip(b"=")
@@ -81,13 +85,38 @@ async def liar() -> AsyncIterator[FakeProvider]:
     await runner.cleanup()
 
 
-def make_provider(fake: FakeProvider) -> Provider:
-    settings = OpenId(issuer=fake.issuer, client_id="medmost", client_secret="", roles={})
+def make_provider(fake: FakeProvider, **options: Any) -> Provider:
+    settings = OpenId(issuer=fake.issuer, client_id="medmost", client_secret="", **({"roles": {}} | options))
     return Provider(settings, Cipher(bytes(32)), lambda: NOW, "http://127.0.0.1:1")
 
 
 async def test_valid_token_is_accepted(liar: FakeProvider) -> None:
     assert (await make_provider(liar).person(ATTEMPT, "code")).subject == f"{liar.issuer} 17"
+
+
+@pytest.mark.parametrize("rejection", [(401, "Unauthorized"), (400, '{"error": "invalid_client"}')])
+async def test_wrong_client_secret_is_named_and_logged_once(liar: FakeProvider, rejection) -> None:
+    liar.rejection, provider = rejection, make_provider(liar)
+    with capture_logs() as logs:
+        for _ in range(3):
+            with pytest.raises(MedmostError, match=r"openid\.client_secret"):
+                await provider.person(ATTEMPT, "code")
+    assert len(logs) == 1
+
+
+@pytest.mark.parametrize(
+    ("path", "claims", "role"),
+    [
+        ("realm_access.roles", {"realm_access": {"roles": ["staff"]}}, "operator"),
+        ("resource_access.med.most.roles", {"resource_access": {"med.most": {"roles": "staff"}}}, "operator"),
+        ("https://example.org/roles", {"https://example.org/roles": ["staff"]}, "operator"),
+        ("realm_access.roles", {"realm_access": ["staff"], "roles": ["staff"]}, None),
+    ],
+)
+async def test_role_claim_can_be_a_path(liar: FakeProvider, path, claims, role) -> None:
+    liar.claims |= claims
+    provider = make_provider(liar, role_claim=path, roles={"staff": "operator"})
+    assert (await provider.person(ATTEMPT, "code")).role == role
 
 
 async def test_token_without_key_id_is_accepted(liar: FakeProvider) -> None:

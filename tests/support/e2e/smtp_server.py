@@ -25,9 +25,9 @@ class Letters:
 
 
 @contextmanager
-def mail_server(letters: Any) -> Iterator[int]:
+def mail_server(letters: Any, **options: Any) -> Iterator[int]:
     port = free_port()
-    controller = Controller(letters, hostname="127.0.0.1", port=port)
+    controller = Controller(letters, hostname="127.0.0.1", port=port, **options)
     controller.start()
     try:
         yield port

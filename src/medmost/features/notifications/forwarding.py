@@ -47,6 +47,7 @@ def create_notifier(config: Config, database: Database, context: Context) -> Not
             name: (mapping.kind.title_ru, mapping.kind.title_en) for name, mapping in context.mappings.items()
         },
         ways=config.notices.ways,
+        ca=config.notices.ca,
         destinations=Destinations(
             hosts=config.notices.hosts,
             configured=(

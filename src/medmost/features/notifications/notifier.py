@@ -6,6 +6,7 @@ A notification is removed from the outbox when every recipient at its address ha
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import datetime, timedelta
@@ -17,6 +18,7 @@ import structlog
 
 from medmost.config import Contacts, Person
 from medmost.domain.values.maintenance_windows import parse
+from medmost.features.notifications.apprise_hooks import send_attempt
 from medmost.features.notifications.contact_urls import UrlTemplates, address_labels, with_method_urls
 from medmost.features.notifications.destinations import PUBLIC_HOSTS, Destinations
 from medmost.features.notifications.rules import Rules, acknowledged, after_restart, list_open_incidents
@@ -171,6 +173,7 @@ class Notifier:
         load: Loads the stored state, or returns None if there is none yet.
         save: Stores the state.
         load_preferences: Loads the contacts, silences and acknowledgments that users have entered.
+        ca: Certificates to trust for email, in addition to the system's.
     """
 
     def __init__(
@@ -188,8 +191,10 @@ class Notifier:
         load_preferences: Callable[[], Awaitable[NotifyPreferences]] = _no_preferences,
         destinations: Destinations = PUBLIC_HOSTS,
         ways: UrlTemplates = MappingProxyType({}),
+        ca: str = "",
     ) -> None:
-        self._url_templates = ways
+        self._url_templates, self._ca = ways, ca
+        self._logged_failures: dict[tuple[tuple[int, int], str], str] = {}
         self._contacts, self._night, self._lang = contacts, night, lang
         self._load_preferences, self._preferences = load_preferences, NO_PREFERENCES
         self._refreshed_at: datetime | None = None
@@ -374,27 +379,32 @@ class Notifier:
             log.warning("notification dropped: its address is no longer configured", code=pending.notice.code)
             return True
         url = person.urls[url_index]
-        body = pending.notice.body
+        channel, body = url.partition("://")[0], pending.notice.body
         if self._contacts.support:
             body += f"\n\n{self._contacts.support}"
         try:
-            with self._guard_connections(person):
+            with self._guard_connections(person), send_attempt(url, self._ca) as attempt:
                 accepted = await self._send(
                     url, pending.notice.title, body, *([recipient] if recipient else [])
                 )
             if accepted:
+                if self._logged_failures.pop((pending.to, recipient), None):
+                    log.info("notification delivery resumed", channel=channel)
                 return True
-            reason = "not accepted"
+            reason = attempt.reason or "not accepted"
         except Exception as error:  # plugins are third-party code, so retry after any exception
             reason = type(error).__name__
-        channel, attempts = url.partition("://")[0], pending.attempts + 1
-        log.warning(
-            "notification not delivered",
-            code=pending.notice.code,
-            channel=channel,
-            tries=attempts,
-            why=reason,
-        )
+        # Server responses often contain a queue ID or a time, which is not a new cause.
+        cause = re.sub(r"\S*\d\S*", "", reason) or reason
+        if self._logged_failures.get((pending.to, recipient)) != cause:
+            self._logged_failures[pending.to, recipient] = cause
+            log.warning(
+                "notification not delivered",
+                code=pending.notice.code,
+                channel=channel,
+                tries=pending.attempts + 1,
+                why=reason,
+            )
         return False
 
     def _guard_connections(self, person: Person) -> AbstractContextManager[None]:

@@ -7,6 +7,7 @@ import copy
 from functools import lru_cache
 from typing import Any, Final
 
+from medmost.features.notifications import apprise_hooks
 from medmost.features.notifications.apprise_urls import load_plugin
 
 COPY_ATTRIBUTES: Final = ("cc", "bcc")
@@ -78,6 +79,7 @@ def _split_by_recipient(plugin: Any) -> dict[str, Any]:
 def _send(url: str, title: str, body: str, recipient: str) -> bool:
     import apprise
 
+    apprise_hooks.install()
     plugin = load_plugin(url)
     if plugin is not None and recipient:
         plugin = _split_by_recipient(plugin).get(recipient)

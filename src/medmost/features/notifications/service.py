@@ -38,7 +38,7 @@ from medmost.features.notifications.schemas import (
 from medmost.features.notifications.schemas import Silence as SilenceResponse
 from medmost.features.notifications.sender import is_valid_url
 from medmost.features.notifications.silences import ConsoleContact, Silence
-from medmost.logging import mask
+from medmost.logging import mask_user_text
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 
@@ -166,7 +166,7 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
             f"the event must be one of {', '.join(EVENTS)}, and the system gosuslugi or emias",
         )
     resolve_kinds(app, kind or None)
-    until, reason = now + timedelta(minutes=request.minutes), mask(request.reason[:500])
+    until, reason = now + timedelta(minutes=request.minutes), mask_user_text(request.reason[:500])
     silence = Silence(group=group, system=system, kind=kind, until=until, by=request.actor, why=reason)
 
     def write(tx: Transaction) -> None:

@@ -60,6 +60,7 @@ class BrokerFeed:
         self.topic = f"deliver.{side}"
         self.lost = True
         """True while no consumer is connected. Deliveries are then claimed directly from the database."""
+        self._logged_code = ""
         self._pending: deque[PendingBatch] = deque()
         self._requested: list[int] = []
         self._unclaimed: set[int] = set()
@@ -180,14 +181,16 @@ class BrokerFeed:
     def _mark_connected(self) -> None:
         if self.lost:
             log.info("broker consumer connected", topic=self.topic)
-        self.lost = False
+        self.lost, self._logged_code = False, ""
 
     def _mark_disconnected(self, error: MedmostError) -> None:
-        if not self.lost:
+        if error.code != self._logged_code:
+            self._logged_code = error.code
             log.warning(
                 "broker unavailable, polling the database for deliveries instead",
                 topic=self.topic,
                 code=error.code,
+                why=error.en,
             )
         self.lost = True
         self._wakeup.ring(self.topic)

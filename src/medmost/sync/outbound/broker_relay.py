@@ -61,7 +61,12 @@ class Relay:
             except MedmostError as error:
                 attempts += 1
                 if self.trouble[side] is None:
-                    log.warning("publishing to the broker failed, retrying", side=side.value, code=error.code)
+                    log.warning(
+                        "publishing to the broker failed, retrying",
+                        side=side.value,
+                        code=error.code,
+                        why=error.en,
+                    )
                 self.trouble[side] = error
                 self._wakeup.ring(f"deliver.{side}")
                 await sleep_unless_stopped(

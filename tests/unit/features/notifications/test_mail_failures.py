@@ -1,0 +1,61 @@
+"""A failed email is logged once, with the mail server's response or the TLS error."""
+
+from __future__ import annotations
+
+import ssl
+from pathlib import Path
+
+import pytest
+from structlog.testing import capture_logs
+from tools import certificates
+
+from medmost.config.settings import Contacts, Notices, Person
+from support.console.server import office
+from support.e2e.smtp_server import Letters, mail_server, mailbox
+
+pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
+
+
+class BusyServer(Letters):
+    busy, attempts = True, 0
+
+    async def handle_DATA(self, server, session, envelope):  # noqa: N802  # aiosmtpd's name
+        self.attempts += 1
+        if self.busy:
+            return f"451 4.3.0 Mail queue is full, id={self.attempts}"
+        return await super().handle_DATA(server, session, envelope)
+
+
+def contacts(url: str) -> Contacts:
+    return Contacts(people=(Person(name="Дежурный", urls=(url,)),))
+
+
+async def test_server_response_is_logged_once_per_incident(tmp_path: Path) -> None:
+    server = BusyServer()
+    with mail_server(server) as port:
+        async with office(tmp_path, contacts=contacts(mailbox(port))) as here:
+            with capture_logs() as logs:
+                for server.busy in (True, True, False, True):
+                    await here.does("notices.test")
+    assert [entry["event"] for entry in logs] == [
+        "notification not delivered",
+        "notification delivery resumed",
+        "notification not delivered",
+    ]
+    assert "451" in logs[0]["why"]
+    assert "Mail queue is full" in logs[0]["why"]
+
+
+@pytest.mark.parametrize("trusted", [False, True])
+async def test_private_ca_is_trusted_only_if_configured(tmp_path: Path, trusted: bool) -> None:
+    files, inbox = certificates.make(tmp_path), Letters()
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    context.load_cert_chain(files["both"])
+    notices = Notices(ca=str(files["ca"]) if trusted else "")
+    with mail_server(inbox, tls_context=context) as port:
+        url = mailbox(port).replace("insecure", "starttls")
+        async with office(tmp_path, contacts=contacts(url), notices=notices) as here:
+            with capture_logs() as logs:
+                await here.does("notices.test")
+    assert len(inbox.taken) == trusted
+    assert ["notices.ca" in entry["why"] for entry in logs] == ([] if trusted else [True])

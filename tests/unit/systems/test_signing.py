@@ -176,6 +176,13 @@ async def test_every_common_file_format_can_sign(ecdsa, tmp_path) -> None:
 
 
 @pytest.mark.gost
+async def test_gost_signs_without_memfd_create(gost, tmp_path, monkeypatch) -> None:
+    monkeypatch.delattr("os.memfd_create", raising=False)
+    cms = await make_signer("openssl-gost", *map(str, gost)).sign_cms(MESSAGE)
+    assert _verified(tmp_path, cms, MESSAGE, gost[1], ("-engine", "gost"))
+
+
+@pytest.mark.gost
 async def test_gost_signs_with_binary_files(gost, tmp_path) -> None:
     forms = _forms(tmp_path, *gost)
     cms = await make_signer("openssl-gost", str(forms["key"]), str(forms["p7b"])).sign_cms(MESSAGE)

@@ -12,10 +12,11 @@ import base64
 import hashlib
 import os
 import secrets
+import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
-from typing import Protocol
+from typing import IO, Protocol
 
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric.ec import ECDSA, EllipticCurvePrivateKey
@@ -27,6 +28,7 @@ from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing import gost
 from medmost.systems.signing.certificates import read_certificate, read_key, signer_error
 
+_SHARED_MEMORY = "/dev/shm"  # noqa: S108  # only unnamed files are created there
 PATIENCE = 30.0
 """The timeout for a signing program, in seconds. A token with a PIN pad or a network HSM can be slow."""
 
@@ -283,14 +285,22 @@ async def _run(
 
 @contextmanager
 def memory_file(content: bytes) -> Iterator[int]:
-    """Yield the descriptor of an in-memory file with the given content."""
-    descriptor = os.memfd_create("medmost", os.MFD_CLOEXEC)
-    try:
-        with open(descriptor, "wb", closefd=False) as file:
-            file.write(content)
-        yield descriptor
-    finally:
-        os.close(descriptor)
+    """Yield the descriptor of a file with the given content that no other user can open.
+
+    The file is in memory if this build of Python has `os.memfd_create`. Otherwise it is an unnamed temporary
+    file, in the RAM-backed ``/dev/shm`` if possible. A pipe would not do, because OpenSSL reads keys twice.
+    """
+    with _unnamed_file() as file:
+        file.write(content)
+        file.seek(0)  # on some systems, /dev/fd/N shares the position of the descriptor
+        yield file.fileno()
+
+
+def _unnamed_file() -> IO[bytes]:
+    if hasattr(os, "memfd_create"):
+        with suppress(OSError):  # a seccomp filter can deny the call
+            return os.fdopen(os.memfd_create("medmost", os.MFD_CLOEXEC), "w+b")
+    return tempfile.TemporaryFile(dir=_SHARED_MEMORY if os.access(_SHARED_MEMORY, os.W_OK) else None)
 
 
 def new_webhook_secret() -> str:

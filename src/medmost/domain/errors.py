@@ -90,6 +90,10 @@ class Fatal(MedmostError):
     """An error that prevents further processing until an operator intervenes."""
 
 
+class NotFound(Fatal):
+    """A request for an object that does not exist. The API responds with 404."""
+
+
 class Unusable(Fatal):
     """A failure of the state database.
 

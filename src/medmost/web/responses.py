@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 from litestar.openapi import ResponseSpec
 
-from medmost.domain.errors import MedmostError, Transient, Unusable
+from medmost.domain.errors import MedmostError, NotFound, Transient, Unusable
 from medmost.operations.base import Request
 
 
@@ -77,6 +77,8 @@ PROBLEMS = {
 
 def status_of(error: MedmostError) -> int:
     """Return the HTTP status for an error: 4xx for a client error, or 503 for a server-side failure."""
+    if isinstance(error, NotFound):
+        return 404
     status = _STATUS_BY_CODE.get(error.code) or _STATUS_BY_SUFFIX.get(error.code.rpartition("-")[2])
     if status:
         return status

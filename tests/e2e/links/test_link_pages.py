@@ -126,5 +126,7 @@ async def test_officer_erases_patient_and_gets_certificate(tmp_path: Path) -> No
         for other in ("20261223-none", "..%2Fmedmost", "%2Fetc%2Fpasswd", "%00"):
             async with client.session.get(f"/links/acts/{other}") as act:
                 assert act.status in (400, 404, 409), other
+        status, problem = await client.ask("GET", "/api/v1/links/acts/20261223-none")
+        assert (status, str(tmp_path) in str(problem)) == (404, False)
         assert (await env.does("pairs.find", policy_number=number))[1] == []
         assert len((await env.does("pairs.find", policy_number=str(policy(2)["policyNumber"])))[1]) == 1

@@ -14,7 +14,7 @@ import msgspec
 import orjson
 
 from medmost.app import App
-from medmost.domain.errors import Fatal, MedmostError
+from medmost.domain.errors import Fatal, MedmostError, NotFound
 from medmost.domain.record import BOTH
 from medmost.domain.values import parse
 from medmost.features.common.service import kind_title
@@ -86,14 +86,17 @@ async def show_erasure_act(app: App, request: ShowErasureAct) -> str:
         Fatal: MM-ERASE-ACT if the ID is invalid or the file cannot be read.
     """
     if not _ACT_ID.fullmatch(request.id):
-        raise Fatal("MM-ERASE-ACT", "Такого акта нет", "certificate not found")
+        raise NotFound("MM-ERASE-ACT", "Такого акта нет", "certificate not found")
     file = _kept_act(app, request.id)
     try:
         return file.read_text(encoding="utf-8")
-    except OSError as error:
-        ru, en = reason(file, error, ours=True)
+    except FileNotFoundError:
+        raise NotFound("MM-ERASE-ACT", "Такого акта нет", "certificate not found") from None
+    except OSError as error:  # the response must not contain a path on the server
         raise Fatal(
-            "MM-ERASE-ACT", f"Акт не прочитать: {ru}", f"the certificate cannot be read: {en}"
+            "MM-ERASE-ACT",
+            f"Не удалось прочитать акт: {error.strerror}",
+            f"the certificate cannot be read: {error.strerror}",
         ) from error
 
 
@@ -125,7 +128,7 @@ def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
         records={
             kind_title(app, kind)["ru"]: count for kind, count in sorted(Counter(known.values()).items())
         },
-        consents=[msgspec.to_builtins(consent) for consent in consents],
+        consents=[msgspec.to_builtins(consent, str_keys=True) for consent in consents],
         # Backups made before this time can be decrypted with the database key that was in use then.
         open_copies=datetime.fromtimestamp(now if since is None else since, UTC) if since != 0.0 else None,
         clear_from=datetime.fromtimestamp(now, UTC) + timedelta(days=COPIES_DAYS),

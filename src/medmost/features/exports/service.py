@@ -62,6 +62,7 @@ _CURSOR: Final = {
     "waiting": ("after", "pair"),
     "dead": ("after", "pair"),
     "journal": ("before", "at"),
+    "corrections": ("after", "id"),
     "links": ("after", "id"),
 }
 
@@ -112,9 +113,15 @@ async def _whole(app: App, what: str, filters: dict[str, Any]) -> list[dict[str,
         response = msgspec.to_builtins(await function(app, request(**query)))
         page = response["rows"] if isinstance(response, dict) else response
         rows += page
-        if cursor is None or len(page) < PART:
+        if cursor is None:
             break
-        query[cursor[0]] = page[-1][cursor[1]]
+        if isinstance(response, dict):  # a page with its own cursor can be short without being the last
+            position = response.get("more")
+        else:
+            position = page[-1][cursor[1]] if len(page) >= PART else None
+        if position is None:
+            break
+        query[cursor[0]] = position
     return rows
 
 

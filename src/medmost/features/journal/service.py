@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from pathlib import Path
+from typing import Any, Final
 
 import orjson
 
@@ -32,23 +33,33 @@ from medmost.store.transaction import Transaction
 
 MAX_PAGE_SIZE = 10_000
 
+_ALL: Final = 2**31 - 1
+
 
 async def list_journal(app: App, request: ListJournal) -> JournalPage:
-    """Return a page of entries, newest first. `way` is a correlation ID, and `before` is the cursor."""
+    """Return a page of entries, newest first. `way` is a correlation ID, and `before` is the cursor.
+
+    The cursor is a time, so a page never ends between entries that have the same time. It can therefore be
+    longer than `limit`.
+    """
     filters = {"act": request.act or None, "actor": request.actor or None, "way": request.way or None}
-    limit = min(request.limit, MAX_PAGE_SIZE)
+    limit = max(1, min(request.limit, MAX_PAGE_SIZE))
+
+    def newest(tx: Transaction, since: float, before: float | None, count: int) -> list[Any]:
+        lines = journal.newest(
+            tx, **filters, before=before, since=since, by_people=request.by_people, limit=count
+        )
+        return [orjson.loads(line) for line in lines]
 
     def read(tx: Transaction) -> JournalPage:
-        lines = journal.newest(
-            tx,
-            **filters,
-            before=request.before or None,
-            since=request.since or 0.0,
-            by_people=request.by_people,
-            limit=limit + 1,
-        )
-        entries = [orjson.loads(line) for line in lines[:limit]]
-        return JournalPage(entries, entries[-1]["at"] if len(lines) > limit else None)
+        since, before = request.since or 0.0, request.before or None
+        entries = newest(tx, since, before, limit + 1)
+        if len(entries) <= limit:
+            return JournalPage(entries, None)
+        last, following = (journal.stored_time(tx, entry["writer"], entry["seq"]) for entry in entries[-2:])
+        if following < last:
+            return JournalPage(entries[:limit], last)
+        return JournalPage(newest(tx, last, before, _ALL), last if newest(tx, since, last, 1) else None)
 
     return await app.database.read(read)
 

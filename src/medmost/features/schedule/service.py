@@ -22,7 +22,7 @@ from medmost.features.schedule.schemas import (
 )
 from medmost.features.stages import pause_store
 from medmost.features.stages.pause_store import pause_details
-from medmost.logging import mask
+from medmost.logging import mask_user_text
 from medmost.store.records import cursors, inbox
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import live_settings
@@ -95,7 +95,7 @@ async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
     Raises:
         Fatal: MM-LIMIT-VALUE if a value is out of range or the section does not exist.
     """
-    section, reason = request.place, mask(request.reason[:500])
+    section, reason = request.place, mask_user_text(request.reason[:500])
     values = msgspec.to_builtins(limits.validate_limits(app.config, section, request.values))
     change = Change(values=values, by=request.actor, at=app.context.clock.now(), why=reason)
 

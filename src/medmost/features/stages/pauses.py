@@ -8,7 +8,7 @@ from medmost.domain.record import Side
 from medmost.features.common.service import resolve_kinds
 from medmost.features.stages import pause_store
 from medmost.features.stages.schemas import SetPause
-from medmost.logging import mask
+from medmost.logging import mask_user_text
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 
@@ -27,7 +27,7 @@ async def set_pause(app: App, request: SetPause) -> dict[str, list[str]]:
     target, paused, minutes, now = request.kind, request.paused, request.minutes, app.context.clock.now()
     systems = [target] if target in tuple(Side) else [] if target or paused else list(Side)
     kinds = [] if target in tuple(Side) else resolve_kinds(app, target)
-    reason = mask(request.reason.strip()[:MAX_REASON_LENGTH])
+    reason = mask_user_text(request.reason.strip()[:MAX_REASON_LENGTH])
     if minutes is not None and not 1 <= minutes <= MAX_PAUSE_MINUTES:
         raise Fatal(
             "MM-PAUSE-END",

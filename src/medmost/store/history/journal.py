@@ -270,6 +270,13 @@ def newest(
     return _matching(tx, filters, since, before if before is not None else LATEST, limit)
 
 
+def stored_time(tx: Transaction, writer: str, seq: int) -> float:
+    """Return the time by which an entry is ordered. The time inside the entry is rounded."""
+    return float(
+        tx.execute("SELECT at FROM journal WHERE writer = ? AND seq = ?", (writer, seq)).fetchone()[0]
+    )
+
+
 def with_actor(tx: Transaction, since: float, limit: int) -> list[str]:
     """Return the entries written at or after `since` that have an actor, newest first."""
     return _matching(tx, [_HAS_ACTOR], since, LATEST, limit)

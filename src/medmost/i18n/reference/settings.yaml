@@ -42,6 +42,9 @@ console.public_url:
 console.trusted_proxies:
   en: Addresses or networks of your [reverse proxies](deployment.md#reverse-proxy-and-tls). `X-Forwarded-For` from any other peer is ignored and logged.
   ru: Адреса или сети [обратных прокси](deployment.md). Заголовок `X-Forwarded-For` от других узлов игнорируется с записью в лог.
+console.api_approval:
+  en: Whether a second user must approve held deletions that an API token releases. If unset, approval is required unless the database was upgraded directly from 0.1.0
+  ru: Нужно ли подтверждение второго сотрудника, когда задержанные удаления разрешают по токену API. Если параметр не задан, подтверждение нужно всегда, кроме баз данных, обновлённых напрямую с версии 0.1.0
 console.second_factor:
   en: The roles that require a [second factor](console.md), such as `["senior", "admin"]`. Users without one are prompted to set it up
   ru: Роли, для которых обязателен [второй фактор](console.md), например `["senior", "admin"]`. Пользователю без него предлагается его настроить
@@ -79,8 +82,8 @@ openid.name_claim:
   en: The claim that identifies the user in the journal
   ru: Поле токена с именем пользователя для журнала аудита
 openid.role_claim:
-  en: The claim that lists the user's groups
-  ru: Поле токена со списком групп пользователя
+  en: The claim that lists the user's groups, or a dotted path such as `realm_access.roles`
+  ru: Поле токена со списком групп пользователя или путь через точку, например `realm_access.roles`
 openid.roles:
   en: A table that maps groups to roles. The first match applies. Users without a role are rejected
   ru: Таблица «группа = роль». Применяется первое совпадение. Пользователь без роли войти не может
@@ -186,6 +189,9 @@ notices.telegram:
 notices.phone:
   en: An Apprise URL with `{to}` for any supported SMS service, or a reference to one
   ru: Адрес Apprise с `{to}` для любого поддерживаемого сервиса SMS или ссылка на него
+notices.ca:
+  en: A `file:` reference to CA certificates that are trusted for the mail server, in addition to the system's
+  ru: Ссылка `file:` на сертификаты УЦ, которым medmost доверяет при подключении к почтовому серверу, в дополнение к системным
 notices.disk_free:
   en: The free space on the database disk, in GB, below which a notification is sent
   ru: Порог свободного места на диске с базой данных, в ГБ. Ниже него отправляется уведомление

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import force_setattr
 
-from medmost.config.settings import Console
 from medmost.domain.errors import Fatal
 from medmost.store import settings
 from medmost.store.controls import brakes
@@ -138,7 +138,8 @@ async def test_one_kind_can_be_released_from_a_global_stop(here: Office) -> None
 async def test_api_release_of_deletes_works_as_before_the_upgrade(
     tmp_path: Path, upgraded_from, approval, by_token, status, released
 ) -> None:
-    async with office(tmp_path, console=Console(api_approval=approval)) as here:
+    async with office(tmp_path) as here:
+        force_setattr(here.app.config.console, "api_approval", approval)
         if upgraded_from:
             await here.town.database.write(lambda tx: settings.set_setting(tx, UPGRADED_FROM, upgraded_from))
         stop, _ = await stop_with_changes(here, deleted=2)

@@ -32,6 +32,7 @@ MODULES: Final = (
     "brakes.service",
     "bulk.service",
     "checks.service",
+    "citizen.reports",
     "conflicts.restore",
     "conflicts.service",
     "dead_letters.service",

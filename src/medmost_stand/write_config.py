@@ -218,6 +218,9 @@ sample_every = 60
 
 [legal]
 operator = "Испытательный стенд medmost"
+policy_basis = "пункт 2 части 1 статьи 6 закона 152-ФЗ (пример для стенда)"
+booking_basis = "пункт 4 части 1 статьи 6 закона 152-ФЗ (пример для стенда)"
+paper_recipients = ["remd", "fer", "smev3", "ferzl"]
 
 [stages]
 {stages}

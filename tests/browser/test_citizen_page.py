@@ -1,7 +1,9 @@
-"""A citizen links a policy from the Gosuslugi account page, views lab results and withdraws consent."""
+"""A citizen links a policy, views and reports records, and withdraws consent with a receipt."""
 
 from __future__ import annotations
 
+import os
+import re
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
@@ -9,9 +11,10 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
+from browser.desk import PASSWORD, Desk
 from browser.watched import MARKS, Watched, chromium, fits, picture, shuts_out
 from support.e2e.acting import analysis, at_other, settled, webhooks_arrive
-from support.e2e.processes import Body, Running, Systems, medmost, stand, until
+from support.e2e.processes import Body, Running, Systems, ask, medmost, stand, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PHONE = {"viewport": {"width": 360, "height": 740}}
@@ -54,17 +57,22 @@ async def sign_in_with_esia(page: Page, citizen: Body) -> None:
     await page.get_by_role("button", name="Предоставить").click()
 
 
-async def test_citizen_links_a_policy_and_withdraws_consent(town: Environment) -> None:
-    systems = town.systems
+async def adults(systems: Systems) -> list[Body]:
+    """Return the verified adults whose policy is in EMIAS and has no seeded problem."""
     emias_numbers = {
         policy.get("policyNumber") for policy in (await systems.export("emias", "policies")).values()
     }
-    citizens = [
+    return [
         candidate
         for candidate in await systems.people()
         if candidate["trusted"] and candidate["age"] >= 18 and not candidate["planted"]
+        if candidate["policy_number"] in emias_numbers
     ]
-    citizen = next(candidate for candidate in citizens if candidate["policy_number"] in emias_numbers)
+
+
+async def test_citizen_links_a_policy_and_withdraws_consent(town: Environment) -> None:
+    systems = town.systems
+    citizen = (await adults(systems))[0]
     number = str(citizen["policy_number"])
     page = await town.watched.page(**PHONE)
     await page.goto(systems.urls["gosuslugi"] + "/cabinet")
@@ -121,3 +129,91 @@ async def test_unverified_account_gets_an_explanation(town: Environment) -> None
         if not error.startswith(("403 ", "Failed to load resource"))
     ] == []
     town.watched.complaints.clear()
+
+
+async def inspect(page: Page, name: str) -> None:
+    """Check the layout and accessibility at both widths, and save screenshots if a directory is named."""
+    for width in (1280, 390):
+        await page.set_viewport_size({"width": width, "height": 800})
+        assert await fits(page), (name, width)
+        if directory := os.environ.get("MEDMOST_SCREENSHOTS"):
+            await page.screenshot(path=f"{directory}/{name}-{width}.png", full_page=True)
+    assert await shuts_out(page) == [], name
+
+
+async def link_policy(town: Environment, position: int) -> tuple[Page, Body]:
+    """Log in as a citizen whom no other test uses, and link their policy."""
+    citizen, page = (await adults(town.systems))[position], await town.watched.page(**PHONE)
+    page.set_default_timeout(TIMEOUT_MS)
+    await page.goto(town.systems.console + "/link?lang=ru")
+    await page.get_by_role("link", name="Войти через Госуслуги").click()
+    await sign_in_with_esia(page, citizen)
+    await page.get_by_role("link", name="Подключить", exact=True).first.click()
+    await page.get_by_label("Я прочитал(а) согласие и даю его", exact=False).check()
+    await page.get_by_role("button", name="Согласиться и подключить").click()
+    await expect(page.get_by_role("status")).to_contain_text("полис подключён", timeout=TIMEOUT_MS)
+    return page, citizen
+
+
+async def test_wrong_record_is_reported_decided_and_answered(town: Environment) -> None:
+    page, citizen = await link_policy(town, 1)
+    number, title, markup = str(citizen["policy_number"]), "Чужой анализ", "<img src=x><b>не сдавал</b>"
+    oid = (await at_other(town.systems, "emias", "schedules") or {})["lpuOid"]
+    entered = await town.systems.act("emias", "POST", "results", analysis(number, oid, title))
+    await until(lambda: town.at_gosuslugi(entered["documentId"]), "the result at Gosuslugi", TIMEOUT_SECONDS)
+    await town.running.quiet(TIMEOUT_SECONDS)
+    await page.get_by_role("link", name="Что передано").click()
+    record = page.locator("[data-record]", has_text=title)
+    await expect(record).to_contain_text(re.compile(r"Отправлено \d\d\.\d\d\.\d{4}"))
+    await inspect(page, "history")
+    await record.get_by_role("link", name="Это не моя запись").click()
+    await page.get_by_label("Комментарий").fill(markup)
+    await inspect(page, "report")
+    await page.get_by_role("button", name="Скрыть запись").click()
+    await expect(page.locator("[data-report=open] blockquote")).to_have_text(markup, timeout=TIMEOUT_MS)
+    for path in ("/link/policy?at=0", "/link/copy", "/link/export"):
+        response = await page.request.get(town.systems.console + path)
+        assert (response.status, title in await response.text()) == (200, False), path
+
+    await ask(town.systems, "user.add", name="olga", role="operator", password=PASSWORD, actor="test")
+    console = await Desk(town.systems, town.running, town.watched, []).sits("olga")
+    await console.locator("main a[href='/reports']").first.click()
+    task = console.locator("[data-report]", has_text=title)
+    await expect(task.locator("blockquote")).to_have_text(markup, timeout=TIMEOUT_MS)
+    await task.get_by_label("Ответ гражданину").fill("<i>Поликлиника</i> исправит запись")
+    await inspect(console, "operator")
+    await task.get_by_role("button", name="Запись чужая").click()
+    await expect(console.get_by_text("Решение сохранено")).to_be_visible(timeout=TIMEOUT_MS)
+
+    await page.goto(town.systems.console + "/link")
+    outcome = page.locator("[data-report=confirmed]")
+    await expect(outcome).to_contain_text("Подтверждено, что запись не ваша")
+    await expect(outcome).to_contain_text("<i>Поликлиника</i> исправит запись")
+    await inspect(page, "outcome")
+    await page.goto(town.systems.console + "/link/copy?lang=en")
+    await expect(page.locator("article", has_text="Standard policy")).to_contain_text(number)
+    await inspect(page, "copy")
+    assert town.watched.complaints == []
+
+
+async def test_withdrawal_has_a_lasting_printable_receipt(town: Environment) -> None:
+    page, citizen = await link_policy(town, 2)
+    await page.get_by_text("Отключить", exact=True).click()
+    await expect(page.locator("[data-terms=continues]")).to_contain_text("обмен данными полиса")
+    await page.get_by_role("button", name="Отозвать согласие").click()
+    await expect(page.get_by_role("status")).to_contain_text("полиса продолжается", timeout=TIMEOUT_MS)
+    await inspect(page, "withdrawn")
+    await page.get_by_role("button", name="Выйти").click()
+    await page.goto(town.systems.console + "/link/login?lang=ru")
+    await page.get_by_role("link", name="Подтверждение отзыва согласия").click()
+    await inspect(page, "receipt")
+    await page.emulate_media(media="print")
+    await expect(page.locator("header nav")).to_be_hidden()
+    await expect(page.get_by_text(str(citizen["policy_number"]))).to_be_visible()
+    for name, text in (("stops", "результаты анализов"), ("continues", "152-ФЗ"), ("retained", "3 года")):
+        await expect(page.locator(f"[data-terms={name}]")).to_contain_text(text, use_inner_text=True)
+    await page.emulate_media(media="screen")
+    await page.goto(town.systems.console + "/link/paper?at=0")
+    await expect(page.get_by_text("Согласие отозвано", exact=True)).to_be_visible()
+    await inspect(page, "consent")
+    assert town.watched.complaints == []

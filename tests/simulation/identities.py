@@ -16,7 +16,7 @@ from typing import Any
 from stdnum import luhn
 
 from medmost.domain.errors import Refused
-from medmost.features.citizen import history
+from medmost.features.citizen.export import as_json, collect
 from medmost.features.citizen.policies import choices_of
 from medmost.features.links.create import LinkRequest, open_link
 from medmost.features.links.matching import person_of_holder
@@ -67,7 +67,7 @@ class IdentityProcess(Process):
         """Return the labels of the results that the person gets after logging in."""
 
         def export(tx: sqlite3.Connection) -> dict[str, Any]:
-            return history.export(tx, self.context, choices_of(tx, self.context, [holder_of(person)]))
+            return as_json(collect(tx, self.context, choices_of(tx, self.context, [holder_of(person)])), 0)
 
         records = [
             record for policy in self.database.look(export)["policies"] for record in policy["records"]

@@ -15,6 +15,8 @@ from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.files.access import make_directory, reason, write_new
 from medmost.systems.adapter.definition.load import find_system
 
+CONSENT_TEMPLATE: Final = Path(__file__).with_name("consent.yaml")
+"""The built-in text of the citizen's consent. A file of the same name in `templates/` overrides it."""
 _MAIN_TEMPLATE: Final = """\
 # medmost: основные настройки. Любую можно задать и переменной окружения: MEDMOST_POLL__MIN=60
 # medmost settings. Environment variables override this file: MEDMOST_POLL__MIN=60
@@ -145,6 +147,9 @@ def write_defaults(folder: Path, emias: str = EMIAS) -> list[Path]:
         make_directory(folder / "secrets", 0o700)
         for name, (text, mode) in files.items():
             write_new(folder / name, text.encode(), mode)
+        if not os.path.lexists(consent := folder / "templates" / CONSENT_TEMPLATE.name):
+            make_directory(consent.parent)
+            write_new(consent, CONSENT_TEMPLATE.read_bytes(), 0o644)
     except OSError as error:
         ru, en = reason(folder, error)
         raise Fatal(

@@ -227,13 +227,19 @@ class Contacts(_Section, frozen=True, kw_only=True):
 class Legal(_Section, frozen=True, kw_only=True):
     """The legal basis for transferring data without an account link.
 
-    `policy_basis` applies to policies and is recorded in the journal with each migration.
+    `policy_basis` applies to policies and is recorded in the journal with each migration. The consent and the
+    withdrawal receipt quote both legal bases.
+
+    Attributes:
+        paper_recipients: The federal services that the paper consent form names as recipients. If an enabled
+            service is not listed, `check` and the console report the paper consents as incomplete.
     """
 
     policy_basis: str = ""
     # Applies to visits that a citizen books, and is recorded in the journal with each booking.
     booking_basis: str = ""
     operator: str = ""  # name and address of the data controller, as stated in the consent
+    paper_recipients: tuple[Literal["remd", "fer", "smev3", "ferzl"], ...] = ()
     own_consent_age: Annotated[int, msgspec.Meta(ge=0, le=25)] = (
         15  # a younger patient needs a representative
     )

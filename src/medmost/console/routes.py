@@ -16,6 +16,7 @@ from medmost.features.booking import schemas as bookings
 from medmost.features.brakes import schemas as brakes
 from medmost.features.bulk import schemas as bulk
 from medmost.features.checks import schemas as upkeep
+from medmost.features.citizen import schemas as citizen
 from medmost.features.conflicts import schemas as conflicts
 from medmost.features.dead_letters import schemas as dead
 from medmost.features.documents import schemas as documents
@@ -62,6 +63,9 @@ Day = Annotated[
 
 
 ConflictState = Annotated[str, QueryParameter(name="state", pattern="^(open|resolved|decided|void)$")]
+
+
+ReportState = Annotated[str, QueryParameter(name="state", pattern=f"^({'|'.join(citizen.STATES)})$")]
 
 
 WaitingState = Annotated[str | None, QueryParameter(name="state", pattern=f"^({'|'.join(WAITING)})$")]
@@ -218,6 +222,8 @@ ROUTES: Final = (
     route("DELETE /api/v1/notices/silences/{place:int}", notices.EndSilence, "notices"),
     # users and links
     route("GET /api/v1/users", users.ListUsers, "users"),
+    route("GET /api/v1/reports", citizen.ListReports, "work", query={"state_": ReportState, "after": After}),
+    route("POST /api/v1/reports/{id_:int}/decide", citizen.DecideReport, "work", body=("confirmed", "reply")),
     route("POST /api/v1/links/search", links.FindLinks, "links", body=("text",)),
     route("POST /api/v1/links/{id_:int}/confirm", links.ConfirmLink, "links"),
     route("POST /api/v1/links/{id_:int}/revoke", links.RevokeLink, "links"),

@@ -65,6 +65,12 @@ def merge(pair: Pair, kind: Kind) -> MergeResult:
         return result
     if pair.hold not in (None, Hold.REASSIGNED) or pair.refused or gosuslugi.problems or emias.problems:
         return result  # the pair needs manual review, or a record failed validation
+    if (
+        pair.disputed
+        and emias.presence != Presence.GONE
+        and Presence.HERE in (gosuslugi.presence, emias.presence)
+    ):
+        return result  # only the clinic's deletion of a disputed record is propagated
     if gosuslugi.is_unread or emias.is_unread:
         return result  # a record is not stored or not loaded yet, so it cannot be compared
     if gosuslugi.presence == Presence.HERE and emias.presence == Presence.HERE:

@@ -149,6 +149,7 @@ def _confirm_applied_fields(pair: Pair, kind: Kind, target: Side, sent: Sent) ->
             set_baseline(state, name, remote_value)
             set_baseline(other, name, sent.source.get(name))
             del sent.fields[name]
+            state.sent_at = sent.at
             mark_decision_delivered(pair, name, target)
 
 
@@ -312,6 +313,7 @@ def apply_write_response(
         if response.version > sent.expected:
             pair.unsure += [name for name in not_cleared if name not in pair.unsure]
         return
+    state.sent_at = sent.at
     for name in sent.fields:
         set_baseline(state, name, reading.fields.get(name))
         set_baseline(other, name, sent.source.get(name))

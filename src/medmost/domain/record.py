@@ -110,6 +110,7 @@ class Sent(msgspec.Struct, kw_only=True):
     before: Fields = {}  # the target's values of the same fields when the write was planned
     until: float = 0.0  # deadline in UTC seconds, after which the request can no longer arrive
     tries: int = 0
+    at: int = 0  # the Unix time of the request, recorded only for personal records
 
 
 class Edit(msgspec.Struct, frozen=True):
@@ -168,6 +169,7 @@ class SideState(msgspec.Struct, kw_only=True, rename={"packed_doc": "doc"}):
     left_empty: tuple[str, ...] = ()
     # True if a create may have reached this side's system, even if `sent` has since been discarded.
     create_sent: bool = False
+    sent_at: int = 0  # `Sent.at` of the last write that this side confirmed
 
     @property
     def modified_ms(self) -> int | None:
@@ -221,6 +223,7 @@ class Pair(msgspec.Struct, kw_only=True):
     # The channel through which each history row was sent to Gosuslugi, keyed by `history.row_identifier`.
     row_channels: dict[str, str] = msgspec.field(default_factory=dict)
     closed: bool = False
+    disputed: bool = False  # the citizen reported that the record is not theirs, so it is not sent or shown
     undo_until: float = 0.0  # no write is sent before this time, so that a decision can be undone
 
     def side(self, side: Side) -> SideState:

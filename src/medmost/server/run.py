@@ -33,6 +33,7 @@ from medmost.features.booking.runner import Booking
 from medmost.features.citizen.service import Linking
 from medmost.features.documents.remd.callbacks import PATH, RemdEndpoint
 from medmost.features.documents.remd.client import load_error_actions
+from medmost.features.links.consent_terms import GapMonitor, terms_of
 from medmost.features.notifications.state import Event
 from medmost.features.status.approvals import pending_attention_items
 from medmost.features.status.collect import status
@@ -196,7 +197,7 @@ def citizens_page(app: App) -> Linking:
         partial(status, app.engine),
         console=config.console.url,
         portal=gosuslugi.portal_url or gosuslugi.base_url,
-        operator=config.legal.operator,
+        terms=terms_of(config, app.context.mappings),
     )
 
 
@@ -204,6 +205,7 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
     """Return the queries and operations that the console can call."""
 
     last: list[tuple[float, dict[str, Any]]] = []
+    consent_gaps = GapMonitor(terms_of(app.config, app.context.mappings))
 
     async def told() -> dict[str, Any]:
         last[:] = [(time.monotonic(), await status(app.engine))]
@@ -221,7 +223,9 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
         """Return the items that need attention, reusing the status if it was fetched in the last second."""
         just_now = bool(last) and time.monotonic() - last[0][0] < 1.0
         from_status = attention_of(last[0][1] if just_now else await told())
-        return from_status + await app.database.read(pending_attention_items)
+        return from_status + await app.database.read(
+            lambda tx: pending_attention_items(tx) + consent_gaps.attention(tx)
+        )
 
     async def alarm() -> None:
         """Notify the security officer that a user is viewing an unusually large number of records."""

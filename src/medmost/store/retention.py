@@ -99,6 +99,14 @@ EXPIRED: Final = DataClass("ended_records", "pair", "expires_at IS NOT NULL AND 
 """Pairs that store their own expiration time."""
 SIMPLE: Final = (
     DataClass("decided_conflicts", "conflict", "state != 'open' AND decided_at < ?", "decided"),
+    # A confirmed report that a record is another person's is retained for as long as it blocks the record.
+    DataClass(
+        "decided_reports",
+        "citizen_report",
+        "decided_at < ? AND NOT (topic = 'not_mine' AND state = 'confirmed' AND EXISTS "
+        "(SELECT 1 FROM pair WHERE pair.id = citizen_report.pair AND pair.state != 'closed'))",
+        "decided",
+    ),
     DataClass("ended_proposals", "bulk", "state != 'proposed' AND decided_at < ?", "proposals"),
     DataClass("judged_values", "comparison", "body IS NOT NULL AND judged_at < ?", "judged", emptied="body"),
     DataClass("webhook_ids", "inbox", "at < ?", days=31),

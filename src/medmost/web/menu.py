@@ -15,6 +15,7 @@ GROUPS: Final[tuple[tuple[str, tuple[tuple[str, str, Right], ...]], ...]] = (
             ("/conflicts", "menu_conflicts", Right.RECORDS),
             ("/waiting", "menu_waiting", Right.RECORDS),
             ("/dead", "menu_dead", Right.RECORDS),
+            ("/reports", "menu_reports", Right.VALUES),
             ("/documents", "menu_documents", Right.RECORDS),
             ("/signing", "menu_signing", Right.OWN_DOCUMENTS),
             ("/entries", "menu_entries", Right.RECORDS),

@@ -206,7 +206,7 @@ async def test_citizen_cannot_access_another_citizens_policy(place: Place) -> No
         citizen["policy_number"],
         [line for line in lines("one's own") if "/link/" in line["route"]],
     )
-    assert len(routes) == 6
+    assert len(routes) == 10
     async with place.browser() as own, place.browser() as other:
         await own.enters(citizen)
         await own.agrees()

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -20,24 +19,17 @@ from medmost.domain.errors import Refused
 from medmost.domain.record import BOTH, Side
 from medmost.features.citizen.service import Linking
 from medmost.features.citizen.sessions import Visit
-from medmost.features.status.collect import status
 from medmost.store.history import journal
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import Town, mappings, town
+from support.memory.citizen import citizen_pages
 
 NUMBER, CORRECTED, OLD = "7756410834123459", "7748410896000058", "7752410895000045"
 ANNA: dict[str, Any] = {
     "last_name": "Воробьёва", "first_name": "Алёна", "patronymic": None, "birth_date": "1985-03-15",
     "snils": "11223344595", "sex": "female",
 }  # fmt: skip
-
-
-class Esia:
-    """A stub for ESIA. Sessions in these tests start already authenticated."""
-
-    async def close(self) -> None:
-        """Do nothing, because the stub holds no resources."""
 
 
 @dataclass
@@ -90,14 +82,7 @@ def _example(kind: str) -> dict[str, Any]:
 async def life(folder: Path, *numbers: str) -> AsyncIterator[Life]:
     """Create Anna's policies in both systems."""
     async with town(folder) as env:
-        page = Linking(
-            env.engine,
-            Esia(),
-            partial(status, env.engine),
-            console="http://127.0.0.1",
-            portal="",
-            operator="Стенд",
-        )  # type: ignore[arg-type]  # a part of it
+        page = citizen_pages(env)
         scenario = Life(env, page)
         for number in numbers:
             for side in BOTH:
@@ -182,6 +167,6 @@ async def test_a_temporary_certificate_is_linked_like_a_policy(tmp_path: Path) -
 
 async def test_consent_requires_configured_data_controller(tmp_path: Path) -> None:
     async with town(tmp_path) as env:
-        page = Linking(env.engine, Esia(), partial(status, env.engine), console="http://127.0.0.1", portal="")  # type: ignore[arg-type]  # a part of it
+        page = citizen_pages(env, operator="")
         with pytest.raises(Refused, match="MM-LINK-CLOSED"):
             page.document("ru")

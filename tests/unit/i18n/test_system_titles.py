@@ -25,6 +25,7 @@ from medmost.systems.error_mapping import (
     stale_error,
     unreachable_error,
 )
+from support.memory.citizen import default_terms
 
 E = Side.EMIAS
 
@@ -59,7 +60,7 @@ def user_facing_text() -> str:
     texts += [system_name(E, lang) for lang in ("ru", "en")]
     texts += [outcome_in_words("carry emias phone", mappings["policy"].kind, lang) for lang in ("ru", "en")]
     texts += [markdown(mappings, lang) for lang in ("ru", "en")]
-    texts += [document(lang, "Клиника").text for lang in ("ru", "en")]
+    texts += [document(lang, default_terms()).text for lang in ("ru", "en")]
     return all_texts([texts, LABELS, report.LABELS, TEXTS, CITIZEN])
 
 
@@ -77,7 +78,7 @@ def test_built_in_titles_leave_texts_unchanged() -> None:
     texts = user_facing_text()
     set_system_titles({E: SYSTEM_NAMES[E]})
     assert user_facing_text() == texts
-    assert "Единой медицинской" in document("ru", "Клиника").text
+    assert "Единой медицинской" in document("ru", default_terms()).text
 
 
 @pytest.mark.usefixtures("fhir")

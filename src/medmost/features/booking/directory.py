@@ -119,7 +119,8 @@ class Directory:
 
     def may_serve(self, tx: Transaction, row: PairRow) -> bool:
         """Return whether the hub may be told about a policy or a visit, or may act on it."""
-        access = authorize(WorkingSet(tx, self._context), row.patient_index, requested=True)
+        visit = row.pair if self._context.mappings[row.pair.kind].kind.personal else None
+        access = authorize(WorkingSet(tx, self._context), row.patient_index, visit, requested=True)
         return access is Access.ALLOWED and not row.pair.hold
 
     # ------------------------------------------------------------ availability

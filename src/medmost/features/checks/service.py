@@ -9,11 +9,13 @@ from medmost.app import App
 from medmost.config import Config
 from medmost.config.system_files import systems_of
 from medmost.features.checks.connectivity import check
+from medmost.features.checks.consents import check_consents
 from medmost.features.checks.federal_services import check_services
 from medmost.features.checks.schemas import CheckedSystems, CheckFinding, CheckSystems
 from medmost.features.checks.standbys import check_standbys
 from medmost.features.journal.anchoring import check_anchoring
 from medmost.features.keys.secret_reload import check_secrets
+from medmost.features.links.consent_terms import terms_of
 from medmost.features.notifications.service import check_hosts
 from medmost.i18n.names import kind_name
 from medmost.store.controls import drift, mapping_versions
@@ -45,6 +47,8 @@ async def check_systems(app: App, _: CheckSystems) -> CheckedSystems:
     report.findings += await check_secrets(app)
     report.findings += check_hosts(app)
     report.findings += await check_standbys(app)
+    terms = terms_of(app.config, app.context.mappings)
+    report.findings += await app.database.read(partial(check_consents, terms=terms))
     if not app.config.legal.operator:
         report.findings.append(
             CheckFinding(

@@ -1,6 +1,6 @@
-"""The self-service pages on which citizens link their policies and withdraw their consent.
+"""The self-service pages on which citizens link their policies, report errors and withdraw their consent.
 
 - Commands: none.
-- Pages: `/link` and the pages below it.
-- Tables: none of its own. Sessions are in memory, and consent texts are stored as settings.
+- Pages: `/link` and the pages below it, and `/reports` in the console.
+- Tables: `citizen_report`. Sessions are in memory, and consent texts are stored as settings.
 """

@@ -3,27 +3,35 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import UTC, datetime
 from typing import Any, Final
 
 import msgspec
 
 from medmost.domain.record import Fields, Side
 from medmost.domain.stages import Stage
-from medmost.domain.states import Hold, PairState
+from medmost.domain.states import DeliveryState, DocumentState, Hold, PairState, Presence
 from medmost.domain.values.moscow_time import moscow_time
+from medmost.domain.wait_reasons import WaitReason
 from medmost.features.citizen.policies import Choice
 from medmost.features.links.matching import person_of_holder
-from medmost.store.records import links, pairs
+from medmost.store.channels import documents
+from medmost.store.records import deliveries, links, pairs
+from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.patient_links import personal_kinds
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.working_set import WorkingSet
 
 SHOWN: Final = 100  # records on the page, newest first; the export includes all
-_WHEN: Final = {"visit": "starts_at", "result": "issued_at", "vaccination": "date", "request": "submitted_at"}
+_WHEN: Final = {
+    "visit": ("starts_at",),
+    "result": ("issued_at", "taken_at"),
+    "vaccination": ("date",),
+    "request": ("submitted_at",),
+}
 _WHAT: Final = {
     "visit": ("speciality_name", "doctor_name"),
     "result": ("title",),
@@ -37,19 +45,42 @@ _HELD: Final = (
     PairState.QUARANTINED,
     PairState.REFUSED,
 )
+_BY_PAIR_STATE: Final = {
+    PairState.CONFLICT: "checked",
+    PairState.AMBIGUOUS: "checked",
+    PairState.QUARANTINED: "checked",
+    PairState.INVALID: "invalid",
+    PairState.REFUSED: "refused",
+    PairState.FOREIGN: "portal_only",
+}
+_BY_WAIT_REASON: Final[dict[str, str]] = {
+    WaitReason.SIGNATURE: "signature",
+    WaitReason.FINAL: "not_final",
+    WaitReason.REGISTRY: "registry",
+    WaitReason.ORGANIZATION: "registry",
+    WaitReason.STAGE: "waiting",
+    WaitReason.HELD_FIELD: "paused",
+    WaitReason.UNREACHABLE: "delayed",
+}
 
 
 class Flowed(msgspec.Struct, frozen=True, kw_only=True):
-    """A summary of one record.
+    """One record as the citizen sees it.
 
-    `state` is `both` (in sync), `coming` (pending), `checked` (under manual review) or `waiting` (held by the
-    rollout stage).
+    Attributes:
+        when: A canonical date or time, or an empty string if it could not be read.
+        state: The delivery status, which selects the message `record_<state>`.
+        sent_at: The time of the last confirmed write, or None if there was none or it was not recorded.
+        fields: All values that could be read.
     """
 
+    id: int
     kind: str
-    when: str  # a canonical date or Moscow time
+    when: str
     what: str
     state: str
+    sent_at: float | None
+    fields: Fields
 
 
 class Why(msgspec.Struct, frozen=True):
@@ -64,43 +95,23 @@ class PolicyHistory(msgspec.Struct, frozen=True):
     flowed: list[Flowed]
     more: int  # the number of records that are not listed
     why: list[Why]
+    policy: Flowed | None = None
 
 
 def policy_history(
     tx: Transaction, context: Context, choice: Choice, standing: dict[str, Any], lang: str
 ) -> PolicyHistory:
     """Return a policy's history. `standing` is the result of `sync.engine.status.status`."""
-    rows, withheld = _rows(tx, context, choice)
-    flowed = sorted(
-        (_summary(row) for row in rows if row.state not in (PairState.CLOSED, PairState.NO_CONSENT)),
-        key=_newest,
-    )
-    now = context.clock.now()
-    why = [_missing_reason(kind, rows + withheld, standing, now, lang) for kind in personal_kinds(context)]
-    return PolicyHistory(flowed[:SHOWN], max(0, len(flowed) - SHOWN), why)
+    rows, withheld = visible_rows(tx, context, choice)
+    flowed = describe(tx, context, rows, standing)
+    why = [
+        _missing_reason(context, kind, flowed, withheld, standing, lang) for kind in personal_kinds(context)
+    ]
+    policy = describe(tx, context, policy_rows(tx, context, choice), standing)
+    return PolicyHistory(flowed[:SHOWN], max(0, len(flowed) - SHOWN), why, next(iter(policy), None))
 
 
-def export(tx: Transaction, context: Context, choices: Iterable[Choice]) -> dict[str, Any]:
-    """Return the stored data of these policies as canonical fields."""
-    policies = []
-    for choice in choices:
-        link = choice.link
-        if link is None or choice.obstacle:
-            continue
-        policy: dict[str, Any] = {
-            "policy_number": link.policy_number,
-            "account": link.account,
-            "consent": link.consent,
-        }
-        policy |= {
-            "linked_at": _iso(link.created_at),
-            "records": [_exported_record(row) for row in _rows(tx, context, choice)[0]],
-        }
-        policies.append(policy)
-    return {"medmost": 1, "made_at": _iso(context.clock.now()), "policies": policies}
-
-
-def _rows(tx: Transaction, context: Context, choice: Choice) -> tuple[list[PairRow], list[PairRow]]:
+def visible_rows(tx: Transaction, context: Context, choice: Choice) -> tuple[list[PairRow], list[PairRow]]:
     """Return the records that the citizen may see, and those that are under review and only counted."""
     work, viewer = WorkingSet(tx, context), person_of_holder(choice.holder, choice.number)
     index = links.patient_index(context.cipher, choice.number)
@@ -118,48 +129,130 @@ def _rows(tx: Transaction, context: Context, choice: Choice) -> tuple[list[PairR
     return by_access[Access.ALLOWED], by_access[Access.HELD]
 
 
-def _fields(row: PairRow) -> Fields:
-    """Return the EMIAS fields, or the Gosuslugi fields if EMIAS does not have the record."""
-    return row.pair.emias.now or row.pair.gosuslugi.now or {}
+def policy_rows(tx: Transaction, context: Context, choice: Choice) -> list[PairRow]:
+    """Return the citizen's own policy records, which are stored and synchronized without a link."""
+    if choice.obstacle or not (choice.verified or choice.link):
+        return []
+    work, viewer = WorkingSet(tx, context), person_of_holder(choice.holder, choice.number)
+    index = links.patient_index(context.cipher, choice.number)
+    ids = [id_ for number in sorted(work.group(index)) for id_ in pairs.ids_of_patient(tx, number, [POLICY])]
+    rows = sorted(context.stored(tx, ids).values(), key=lambda row: row.patient_index != index)
+    return [row for row in rows if authorize(work, index, row.pair, viewer=viewer) is Access.ALLOWED]
 
 
-def _summary(row: PairRow) -> Flowed:
-    kind, fields = row.pair.kind, _fields(row)
-    summary = " · ".join(str(fields[name]) for name in _WHAT.get(kind, ()) if fields.get(name))
-    state = "both" if row.state == PairState.LEVEL else "checked" if row.state in _HELD else "coming"
-    return Flowed(kind=kind, when=str(fields.get(_WHEN.get(kind, ""), "") or ""), what=summary, state=state)
+def describe(
+    tx: Transaction, context: Context, rows: Iterable[PairRow], standing: dict[str, Any] | None = None
+) -> list[Flowed]:
+    """Return the existing records among `rows` with their delivery status, newest first."""
+    existing = [row for row in rows if row.state not in (PairState.CLOSED, PairState.NO_CONSENT)]
+    pending = {
+        item.pair: item for item in deliveries.of_pairs(tx, [row.pair.id for row in existing]).values()
+    }
+    records = []
+    for row in existing:
+        kind, fields = row.pair.kind, _readable_fields(context, row)
+        state, sent_at = _delivery_status(tx, context, row, pending.get(row.pair.id))
+        if state == "coming" and standing is not None:
+            state = _obstacle_to_sending(kind, standing)[0] or state
+        definition = context.mappings[kind].kind
+        summary = _WHAT.get(kind) or [
+            name for name in definition.key if name != context.patient_field(definition)
+        ]
+        records.append(
+            Flowed(
+                id=row.pair.id,
+                kind=kind,
+                when=next((str(fields[name]) for name in _WHEN.get(kind, ()) if fields.get(name)), ""),
+                what=" · ".join(str(fields[name]) for name in summary if fields.get(name)),
+                state=state,
+                sent_at=sent_at,
+                fields=fields,
+            )
+        )
+    return sorted(records, key=lambda record: record.when, reverse=True)
 
 
-def _newest(record: Flowed) -> tuple[int, ...]:
-    """Return a sort key for newest first. Canonical times can be compared as strings."""
-    return tuple(-ord(char) for char in record.when)
+def _readable_fields(context: Context, row: PairRow) -> Fields:
+    """Return the values from EMIAS, or else from Gosuslugi. Of an invalid record, return the valid values."""
+    for side in (Side.EMIAS, Side.GOSUSLUGI):
+        state = row.pair.side(side)
+        if state.now:
+            return state.now
+        if (doc := state.doc) is not None:
+            return context.mappings[row.pair.kind].read(side, doc).fields
+    return {}
 
 
-def _missing_reason(kind: str, rows: list[PairRow], status: dict[str, Any], now: float, lang: str) -> Why:
-    """Return the most severe reason that applies."""
-    stats = status["kinds"].get(kind, {})
-    kind_rows = [row for row in rows if row.pair.kind == kind]
-    if any(brake["kind"] in ("", kind) for brake in status["brakes"]) or stats.get("paused"):
-        return Why(kind, "held")
+def _delivery_status(
+    tx: Transaction, context: Context, row: PairRow, delivery: Delivery | None
+) -> tuple[str, float | None]:
+    """Return a record's status and the time at which it was last sent."""
+    pair = row.pair
+    sent_at: float | None = max(pair.gosuslugi.sent_at, pair.emias.sent_at) or None
+    latest = None
+    if context.mappings[pair.kind].kind.channel == "remd":
+        stored = documents.of_pair(tx, context.cipher, pair.id)
+        latest = stored[-1].state if stored else None
+        submitted = (DocumentState.SENT, DocumentState.REGISTERED)
+        sent_at = max((item.changed_at for item in stored if item.state in submitted), default=None)
+    if row.state in _BY_PAIR_STATE:
+        return _BY_PAIR_STATE[row.state], sent_at
+    if row.state == PairState.LEVEL:
+        if pair.gosuslugi.presence != Presence.HERE:
+            return "clinic_only", sent_at
+        if pair.emias.presence != Presence.HERE:
+            return "portal_only", sent_at
+        return "registered" if latest is DocumentState.REGISTERED else "both", sent_at
+    if latest is DocumentState.SENT:
+        return "registry", sent_at
+    if delivery is None:
+        return "coming", sent_at
+    if delivery.state == DeliveryState.DEAD or delivery.reason.startswith("MM-"):
+        return "delayed", sent_at
+    return _BY_WAIT_REASON.get(delivery.reason, "coming"), sent_at
+
+
+def _obstacle_to_sending(kind: str, status: dict[str, Any]) -> tuple[str, str]:
+    """Return the record status and the message key for a cause that stops a whole kind, or empty strings."""
+    stats, systems = status["kinds"].get(kind, {}), status["systems"]
+    if (
+        any(brake["kind"] in ("", kind) for brake in status["brakes"])
+        or stats.get("paused")
+        or any(systems[side.value].get("paused") for side in Side)
+    ):
+        return "paused", "held"
     if not Stage(stats.get("stage", Stage.OBSERVE)).share:
-        return Why(kind, "stage")
-    unreachable = [side for side in Side if not status["systems"][side.value]["reachable"]]
-    if unreachable:
-        return Why(kind, f"silent_{unreachable[0].value}")
-    held = sum(row.state in _HELD for row in kind_rows)
-    if held:
+        return "waiting", "stage"
+    unreachable = [side for side in Side if not systems[side.value]["reachable"]]
+    return ("delayed", f"silent_{unreachable[0].value}") if unreachable else ("", "")
+
+
+def _missing_reason(
+    context: Context,
+    kind: str,
+    records: list[Flowed],
+    withheld: list[PairRow],
+    status: dict[str, Any],
+    lang: str,
+) -> Why:
+    """Return the most severe reason that applies."""
+    channel = context.mappings[kind].kind.channel
+    if channel == "none":
+        return Why(kind, "not_sent")
+    if cause := _obstacle_to_sending(kind, status)[1]:
+        return Why(kind, cause)
+    states = [record.state for record in records if record.kind == kind]
+    held = sum(row.pair.kind == kind and row.state in _HELD for row in withheld)
+    if held := held + sum(state in ("checked", "invalid", "refused") for state in states):
         return Why(kind, "checked", str(held))
-    pending = sum(row.state not in (PairState.LEVEL, PairState.CLOSED, *_HELD) for row in kind_rows)
-    if pending:
-        return Why(kind, "coming", str(pending))
-    age = stats.get("freshness_seconds")
-    return Why(kind, "all", "" if age is None else moscow_time(now - age, lang))
-
-
-def _exported_record(row: PairRow) -> dict[str, Any]:
-    sides = {side.value: row.pair.side(side).now for side in Side if row.pair.side(side).now is not None}
-    return {"kind": row.pair.kind, "state": row.state, **sides}
-
-
-def _iso(at: float) -> str:
-    return datetime.fromtimestamp(at, UTC).isoformat()
+    for code, matching in (
+        ("signature", ("signature",)),
+        ("coming", ("coming", "registry", "delayed", "paused", "waiting")),
+        ("not_final", ("not_final",)),
+    ):
+        if count := sum(state in matching for state in states):
+            return Why(kind, code, str(count))
+    if channel == "fer":
+        return Why(kind, "booked_only")
+    age = status["kinds"].get(kind, {}).get("freshness_seconds")
+    return Why(kind, "all", "" if age is None else moscow_time(context.clock.now() - age, lang))

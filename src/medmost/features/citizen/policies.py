@@ -87,6 +87,20 @@ def may_consent(work: WorkingSet, holder: EsiaPolicyHolder) -> bool:
     return age(holder.birth_date, work.now) >= work.context.ages.own_consent
 
 
+def accessible_holders(
+    tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHolder]
+) -> list[EsiaPolicyHolder]:
+    """Return the citizen and those of their children whom they still represent."""
+    work = WorkingSet(tx, context)
+    return [holder for holder in holders if not _is_adult_child(work, holder)]
+
+
+def can_renew(link: Link, holder: EsiaPolicyHolder) -> bool:
+    """Return whether this account can replace a link's consent without changing its age limit."""
+    online = link.consent.get("by") == "esia"
+    return holder.child == (bool(link.consent.get("representative")) if online else link.age_limited)
+
+
 def _is_adult_child(work: WorkingSet, holder: EsiaPolicyHolder) -> bool:
     born = holder.birth_date
     return holder.child and born is not None and age(born, work.now) >= work.context.ages.representation_ends

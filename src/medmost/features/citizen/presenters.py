@@ -2,18 +2,34 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
+from itertools import groupby
 from types import MappingProxyType
+from typing import Any, Final
 
 import msgspec
 
+from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW, moscow_time
-from medmost.features.citizen.history import PolicyHistory
-from medmost.features.citizen.policies import Choice
+from medmost.features.citizen.export import PolicyCopy
+from medmost.features.citizen.history import Flowed, PolicyHistory
+from medmost.features.citizen.policies import Choice, can_renew
+from medmost.features.citizen.receipts import Receipt
+from medmost.features.citizen.reports import OwnReport
+from medmost.features.links.consent_terms import SERVICES, Consequences, Terms, unnamed_recipients
 from medmost.i18n.names import Lang, Titles, kind_name
 from medmost.i18n.texts import CITIZEN as TEXTS
+from medmost.mapping.compiler import KindMapping
+from medmost.mapping.language import RowField
+from medmost.store.records.links import Link
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
 __all__ = ["TEXTS", "choices_of", "paper_of", "story_of"]
+_ISO_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d(T|$)")
+_INTERNAL_COLUMNS: Final = ("id", "origin", "status_id", "final")
+"""Columns of a status history that mean nothing to a reader. The JSON export includes them."""
 
 
 class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
@@ -27,9 +43,11 @@ class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
     renewable: bool  # a new consent can replace the link
     since: str
     paper: bool  # the consent was given online, so it can be printed
+    unnamed: str  # the current recipients that the consent does not name
+    updatable: bool  # this account can accept the current text in place of the link's consent
 
 
-def choices_of(choices: list[Choice], lang: Lang) -> list[ChoiceView]:
+def choices_of(choices: list[Choice], lang: Lang, terms: Terms) -> list[ChoiceView]:
     return [
         ChoiceView(
             at=choice.at,
@@ -42,6 +60,10 @@ def choices_of(choices: list[Choice], lang: Lang) -> list[ChoiceView]:
             renewable=choice.of_age and choice.obstacle in ("ended", "too_young"),
             since=moscow_time(choice.link.created_at, lang) if choice.link else "",
             paper=bool(choice.link and choice.link.consent.get("by") == "esia"),
+            unnamed=", ".join(SERVICES[name] for name in unnamed_recipients(terms, choice.link))
+            if choice.link
+            else "",
+            updatable=choice.link is not None and choice.of_age and can_renew(choice.link, choice.holder),
         )
         for choice in choices
     ]
@@ -52,12 +74,48 @@ def part_of(number: str) -> str:
     return f"{number[:4]} ···· ···· {number[-4:]}" if len(number) > 8 else f"···· {number[-4:]}"
 
 
+def what_comes(terms: Terms, lang: Lang) -> list[str]:
+    """Return a sentence about each built-in kind that is sent, according to its channel."""
+    texts = TEXTS[lang]
+    sentences = (
+        texts.get(f"comes_{kind.name}_{kind.channel}") or texts.get(f"comes_{kind.name}")
+        for kind in terms.sent_kinds
+    )
+    return [sentence for sentence in sentences if sentence]
+
+
+def paragraphs(text: str) -> list[tuple[bool, list[str]]]:
+    """Split a consent into blocks of lines. The flag is true for a list, whose hyphens are removed."""
+    return [
+        (is_list, [line.removeprefix("- ") for line in lines])
+        for part in text.strip().split("\n\n")
+        for is_list, lines in groupby(part.splitlines(), key=lambda line: line.startswith("- "))
+    ]
+
+
 class FlowedView(msgspec.Struct, frozen=True, kw_only=True):
+    id: int
     kind: str
     when: str
     what: str
+    remark: str  # the record's own status, such as a cancellation
     state: str
     label: str
+    sent: str
+
+
+def record_of(record: Flowed, lang: Lang, titles: Titles) -> FlowedView:
+    texts = TEXTS[lang]
+    return FlowedView(
+        id=record.id,
+        kind=_kind(record.kind, lang, titles),
+        when=_when(record.when, lang),
+        what=record.what,
+        remark=texts.get(f"value_{record.kind}_status_{record.fields.get('status')}", ""),
+        state=record.state,
+        label=texts[f"record_{record.state}"],
+        sent=moscow_time(record.sent_at, lang) if record.sent_at else "",
+    )
 
 
 class WhyView(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,49 +130,149 @@ class StoryView(msgspec.Struct, frozen=True, kw_only=True):
     flowed: list[FlowedView]
     more: int
     why: list[WhyView]
+    policy: int | None  # the ID under which an error in the policy can be reported
 
 
 def story_of(story: PolicyHistory, lang: Lang, titles: Titles = MappingProxyType({})) -> StoryView:
     texts = TEXTS[lang]
-    flowed = [
-        FlowedView(
-            kind=texts.get(f"one_{item.kind}") or kind_name(item.kind, lang, titles),
-            when=_when(item.when, lang),
-            what=item.what,
-            state=item.state,
-            label=texts[f"record_{item.state}"],
-        )
-        for item in story.flowed
-    ]
+    flowed = [record_of(item, lang, titles) for item in story.flowed]
     why: dict[tuple[str, bool], list[str]] = {}
     for item in story.why:
         text = texts[f"why_{item.code}" if item.detail or item.code != "all" else "why_soon"].format(
             detail=item.detail
         )
         why.setdefault((text, item.code == "all"), []).append(kind_name(item.kind, lang, titles))
-    grouped = [WhyView(kind=", ".join(kinds), text=text, good=good) for (text, good), kinds in why.items()]
-    return StoryView(flowed=flowed, more=story.more, why=grouped)
+    grouped = [WhyView(kind=" · ".join(kinds), text=text, good=good) for (text, good), kinds in why.items()]
+    return StoryView(
+        flowed=flowed, more=story.more, why=grouped, policy=story.policy.id if story.policy else None
+    )
 
 
 class PaperView(msgspec.Struct, frozen=True, kw_only=True):
     holder: str
     number: str
     given: str
-    version: str
+    withdrawn: str
+    version: str  # empty for a paper consent
     sha256: str
 
 
-def paper_of(choice: Choice, lang: Lang) -> PaperView:
-    """Return the header of a printed consent: holder, policy, date and version."""
-    link, holder = choice.link, choice.holder
-    names = (holder.last_name, holder.first_name, holder.patronymic)
+def paper_of(holder: EsiaPolicyHolder, number: str, link: Link, lang: Lang) -> PaperView:
+    """Return the header of a printed consent: holder, policy, dates and version."""
+    online = link.consent if link.consent.get("by") == "esia" else {}
     return PaperView(
-        holder=" ".join(name for name in names if name),
-        number=choice.number,
-        given=moscow_time(link.created_at, lang) if link else "",
-        version=str(link.consent.get("version", "")) if link else "",
-        sha256=link.consent_hash if link else "",
+        holder=_full_name(holder),
+        number=number,
+        given=_when(str(online["at"]), lang) if online.get("at") else moscow_time(link.created_at, lang),
+        withdrawn=moscow_time(link.revoked_at, lang) if link.revoked_at else "",
+        version=str(online.get("version", "")),
+        sha256=str(online.get("sha256", "")),
     )
+
+
+class ReceiptView(msgspec.Struct, frozen=True):
+    id: int
+    masked_number: str
+    paper: PaperView
+    consequences: Consequences
+
+
+def receipt_of(receipt: Receipt, lang: Lang) -> ReceiptView:
+    paper = paper_of(receipt.holder, receipt.number, receipt.link, lang)
+    return ReceiptView(receipt.link.id, part_of(receipt.number), paper, receipt.consequences[lang])
+
+
+class ReportView(msgspec.Struct, frozen=True, kw_only=True):
+    id: int
+    topic: str
+    state: str
+    about: str
+    sent: str
+    decided: str
+    text: str
+    reply: str
+
+
+def reports_of(reports: Iterable[OwnReport], lang: Lang, titles: Titles) -> list[ReportView]:
+    views = []
+    for item in reports:
+        report, about = item.report, [item.holder.name, _kind(item.report.kind, lang, titles)]
+        if item.record is not None:
+            about += [item.record.what, _when(item.record.when, lang)]
+        views.append(
+            ReportView(
+                id=report.id,
+                topic=report.topic.value,
+                state=report.state.value,
+                about=" · ".join(part for part in about if part),
+                sent=moscow_time(report.created_at, lang),
+                decided=moscow_time(report.decided_at, lang) if report.decided_at else "",
+                text=report.contents.text,
+                reply=report.contents.reply,
+            )
+        )
+    return views
+
+
+class RecordCopy(msgspec.Struct, frozen=True):
+    """A record with the label and the lines of each field that has a value."""
+
+    summary: FlowedView
+    fields: list[tuple[str, list[str]]]
+
+
+class CopyView(msgspec.Struct, frozen=True):
+    holder: str
+    consent: PaperView | None
+    records: list[RecordCopy]
+
+
+def copy_of(copy: PolicyCopy, lang: Lang, mappings: Mapping[str, KindMapping], titles: Titles) -> CopyView:
+    """Return a policy and its records with translated labels, codes and dates."""
+    choice, records = copy.choice, []
+    for record in (*copy.policies, *copy.records):
+        fields = [
+            (
+                _title(rule, lang),
+                [_row(record.kind, rule.rows, row, lang) for row in value]
+                if rule.rows
+                else [_value(record.kind, rule, value, lang)],
+            )
+            for rule in mappings[record.kind].rule.fields
+            if (value := record.fields.get(rule.name)) not in (None, "", [])
+        ]
+        records.append(RecordCopy(record_of(record, lang, titles), fields))
+    consent = paper_of(choice.holder, choice.number, choice.link, lang) if choice.link else None
+    return CopyView(_full_name(choice.holder), consent, records)
+
+
+def _row(kind: str, columns: Sequence[RowField], row: Mapping[str, Any], lang: Lang) -> str:
+    return "; ".join(
+        f"{_title(column, lang)}: {_value(kind, column, row[column.name], lang)}"
+        for column in columns
+        if row.get(column.name) not in (None, "") and column.name not in _INTERNAL_COLUMNS
+    )
+
+
+def _value(kind: str, rule: RowField, value: Any, lang: Lang) -> str:
+    if isinstance(value, bool):
+        return TEXTS[lang]["yes" if value else "no"]
+    if value in rule.codes:
+        portal_label = str(rule.codes[value].wire(Side.GOSUSLUGI)[0])
+        return TEXTS[lang].get(f"value_{kind}_{rule.name}_{value}", portal_label)
+    return _when(value, lang) if isinstance(value, str) else str(value)
+
+
+def _title(rule: RowField, lang: Lang) -> str:
+    return rule.title.en if lang == "en" else rule.title.ru
+
+
+def _kind(kind: str, lang: Lang, titles: Titles) -> str:
+    return TEXTS[lang].get(f"one_{kind}") or kind_name(kind, lang, titles)
+
+
+def _full_name(holder: EsiaPolicyHolder) -> str:
+    return " ".join(name for name in (holder.last_name, holder.first_name, holder.patronymic) if name)
 
 
 def _state(choice: Choice) -> str:
@@ -130,10 +288,10 @@ def _state(choice: Choice) -> str:
 def _when(text: str, lang: Lang) -> str:
     """Format a canonical date or time for the language. Any other text is returned unchanged."""
     try:
-        at = datetime.fromisoformat(text)
-    except ValueError:
+        at = datetime.fromisoformat(text) if _ISO_DATE.match(text) else None
+        if at is None:
+            return text
+        formatted = moscow_time((at if at.tzinfo else at.replace(tzinfo=MOSCOW)).timestamp(), lang)
+    except (ValueError, OverflowError):
         return text
-    if at.tzinfo is not None:
-        at = at.astimezone(MOSCOW)
-    day = "%d.%m.%Y" if lang == "ru" else "%Y-%m-%d"
-    return at.strftime(day if len(text) == 10 else f"{day} %H:%M")
+    return formatted.rpartition(" ")[0].rstrip(",") if len(text) == len("YYYY-MM-DD") else formatted

@@ -1,27 +1,34 @@
-"""Citizen actions: log in, list and link policies, view and export records, and withdraw consent."""
+"""Citizen actions: log in, link policies, view, export and report records, and withdraw consent."""
 
 from __future__ import annotations
 
 import hmac
 from collections.abc import Awaitable, Callable, Mapping
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final
 from urllib.parse import urlsplit
 
 import structlog
 
-from medmost.domain.errors import Refused, Transient
+from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.record import BOTH, Side
-from medmost.features.citizen import consent, history
-from medmost.features.citizen.consent import Document, Lang
-from medmost.features.citizen.policies import Choice, choices_of
+from medmost.features.citizen import consent, export, history, reports
+from medmost.features.citizen.consent import Document
+from medmost.features.citizen.export import PolicyCopy
+from medmost.features.citizen.policies import Choice, can_renew, choices_of
+from medmost.features.citizen.receipts import Receipt, receipts_of
+from medmost.features.citizen.reports import OwnReport
 from medmost.features.citizen.sessions import Visit, Visits
+from medmost.features.links.consent_terms import Terms, consequences_of, store_receipt, unnamed_recipients
 from medmost.features.links.create import LinkRequest, open_link, refused
 from medmost.features.links.matching import matches, person_of_holder, policy_at
+from medmost.i18n.names import Lang
 from medmost.i18n.texts import CITIZEN as TEXTS
+from medmost.store.channels.citizen_reports import Topic
 from medmost.store.history import journal
 from medmost.store.records import links, patients
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.recovery import withdraw_durably
 from medmost.sync.inbound.patient_links import read_backlog
@@ -48,11 +55,12 @@ class Linking:
         *,
         console: str,
         portal: str,
-        operator: str = "",
+        terms: Terms,
     ) -> None:
         self._engine, self._login, self._standing = engine, login, standing
         self._context, self._database = engine.context, engine.database
-        self._back, self._portal, self._operator = console + RETURN, _origin(portal), operator
+        self._back, self._portal = console + RETURN, _origin(portal)
+        self.terms, self.mappings = terms, engine.context.mappings
         self.home, self.secure = console + "/link", console.startswith("https://")
         self._visits = Visits()
 
@@ -112,35 +120,83 @@ class Linking:
 
     def document(self, lang: Lang) -> Document:
         # A consent must name the data controller. Existing consents can still be withdrawn without one.
-        if not self._operator:
+        if not self.terms.legal.operator:
             raise refused(
                 "MM-LINK-CLOSED",
-                "подключить полис пока нельзя: не указано, кому даётся согласие",
-                "a policy cannot be linked yet: nobody is named to whom the consent is given",
+                "подключить полис пока нельзя: не указан оператор персональных данных",
+                "policies cannot be linked yet because the data controller is not configured",
             )
-        return consent.document(lang, self._operator)
+        try:
+            return consent.document(lang, self.terms)
+        except Fatal as error:
+            log.warning("the consent template is invalid; policies cannot be linked", reason=error.en)
+            raise refused(
+                "MM-LINK-CLOSED",
+                "подключить полис сейчас нельзя: текст согласия недоступен",
+                "policies cannot be linked now because the text of the consent is unavailable",
+            ) from error
 
     async def story(self, visit: Visit, at: int, lang: Lang) -> history.PolicyHistory:
         """Return the records of a linked policy and the reasons why some may be missing."""
-        choice = self._linked(await self.choices(visit), at)
-        if choice.obstacle:
+        choice = _chosen(await self.choices(visit), at)
+        if choice.obstacle or choice.link is None:
             return history.PolicyHistory([], 0, [])
         status = await self._standing()
         return await self._database.read(
             lambda tx: history.policy_history(tx, self._context, choice, status, lang)
         )
 
-    async def paper(self, visit: Visit, at: int) -> tuple[Choice, str]:
-        """Return a linked policy and its accepted consent text, which is empty for a paper consent."""
+    async def paper(self, visit: Visit, at: int) -> tuple[Choice, links.Link, str]:
+        """Return a policy, its current or last withdrawn link, and the text of an online consent."""
+        choice = _chosen(await self.choices(visit), at)
+        link = choice.link or next(
+            (
+                receipt.link
+                for receipt in await self.receipts(visit)
+                if (receipt.holder.oid, receipt.number) == (choice.holder.oid, choice.number)
+            ),
+            None,
+        )
+        if link is None:
+            raise _not_linked()
+        return choice, link, await self.consent_text(link)
+
+    async def consent_text(self, link: links.Link) -> str:
+        """Return the accepted text of a consent, which is empty for a paper consent."""
+        return await self._database.read(lambda tx: consent.text_of(tx, link.consent)) or ""
+
+    async def receipts(self, visit: Visit) -> list[Receipt]:
+        return await self._database.read(lambda tx: receipts_of(tx, self._context, _holders(visit)))
+
+    async def reports(self, visit: Visit) -> list[OwnReport]:
+        def read(tx: Transaction) -> list[OwnReport]:
+            choices = choices_of(tx, self._context, _holders(visit))
+            return reports.own_reports(tx, self._context, _account(visit), _holders(visit), choices)
+
+        return await self._database.read(read)
+
+    async def reportable(self, visit: Visit, at: int, pair: int, topic: Topic) -> history.Flowed:
+        """Return the record that the citizen is about to report. Raises Refused if they cannot see it."""
         choice = self._linked(await self.choices(visit), at)
-        consented = choice.link.consent if choice.link else {}
-        text = await self._database.read(lambda tx: consent.text_of(tx, consented))
-        return choice, text or ""
+
+        def read(tx: Transaction) -> history.Flowed:
+            row = reports.reportable_row(tx, self._context, choice, pair, topic)
+            return history.describe(tx, self._context, [row])[0]
+
+        return await self._database.read(read)
+
+    async def copies(self, visit: Visit) -> list[PolicyCopy]:
+        """Return the stored policies and records of the citizen and their children."""
+        choices, status = await self.choices(visit), await self._standing()
+        return await self._database.read(lambda tx: export.collect(tx, self._context, choices, status))
 
     async def export(self, visit: Visit) -> dict[str, Any]:
         """Return the stored data of the citizen and their children for a JSON export."""
-        choices = [choice for choice in await self.choices(visit) if choice.link is not None]
-        return await self._database.read(lambda tx: history.export(tx, self._context, choices))
+        copies, receipts = await self.copies(visit), await self.receipts(visit)
+        return export.as_json(copies, self.now(), receipts, await self.reports(visit))
+
+    def now(self) -> float:
+        return self._context.clock.now()
 
     # Actions
     async def agree(self, visit: Visit, at: int, digest: str, lang: Lang) -> int:
@@ -156,26 +212,40 @@ class Linking:
             raise refused(
                 "MM-LINK-CONSENT",
                 "текст согласия за это время изменился: прочтите его ещё раз",
-                "the wording of the consent has changed meanwhile: read it again",
+                "the text of the consent has changed: please read it again",
             )
         if not choice.of_age:
             key = "adult_help" if choice.holder.child else "too_young_help"
             raise refused("MM-LINK-AGE", TEXTS["ru"][key], TEXTS["en"][key])
-        if choice.link is not None and not choice.obstacle:
-            return choice.link.id
-        await self._verify_holder(_account(visit), choice)
         representative = _account(visit) if choice.holder.child else None
+        if choice.link is not None and not choice.obstacle:
+            link_id = choice.link.id
+            await self._database.write(lambda tx: self._renew(tx, link_id, choice, document, representative))
+            return link_id
+        await self._verify_holder(_account(visit), choice)
         id_ = await self._database.write(lambda tx: self._open(tx, choice, document, representative))
         log.info("a citizen linked a policy", link=id_)
         await self._catch_up(choice.number)
         return id_
 
     async def withdraw(self, visit: Visit, at: int) -> None:
-        """Revoke the link. Nothing is sent after this commit, and the record bodies are erased."""
+        """Revoke the link and store its receipt. Medical records are erased, but the policy still syncs."""
         link = self._linked(await self.choices(visit), at).link
         if link is not None:
-            await withdraw_durably(self._context, self._database, link.id, CITIZEN)
+            receipt = partial(store_receipt, link_id=link.id, consequences=consequences_of(self.terms))
+            await withdraw_durably(self._context, self._database, link.id, CITIZEN, receipt)
             log.info("a citizen withdrew", link=link.id)
+
+    async def report(self, visit: Visit, at: int, pair: int, topic: Topic, text: str) -> int:
+        """Report a record and return the report's ID. Raises Refused (see `reports.submit`)."""
+        choice = self._linked(await self.choices(visit), at)
+        id_ = await self._database.write(
+            lambda tx: reports.submit(
+                tx, self._context, choice, author=_account(visit), pair=pair, topic=topic, text=text
+            )
+        )
+        log.info("a citizen reported a record", report=id_, topic=topic.value)
+        return id_
 
     async def close(self) -> None:
         await self._login.close()
@@ -190,14 +260,14 @@ class Linking:
             raise refused(
                 "MM-LINK-OTHER",
                 "у этого человека уже подключён другой полис: сначала отключите его",
-                "another policy of this person is linked: end that link first",
+                "another policy of this person is linked: unlink it first",
             )
         now = self._context.clock.now()
         if not self._visits.may_try(account, now):
             raise refused(
                 "MM-LINK-ATTEMPTS",
                 "слишком много попыток: попробуйте через час или обратитесь в поддержку",
-                "too many tries: try again in an hour or ask the support",
+                "too many attempts: try again in an hour or contact support",
             )
         policy = None
         if choice.verified:
@@ -229,7 +299,29 @@ class Linking:
         if opened.ended:
             entry["ended"] = opened.ended
         journal.append(tx, self._context.writer, now, entry, [])
+        link = links.by_id(tx, self._context.cipher, opened.id)
+        if link is not None and link.consent == consented:
+            links.set_recipients(tx, opened.id, read.recipients)
+        else:  # the account's existing link was extended to this policy
+            self._renew(tx, opened.id, choice, read, representative)
         return opened.id
+
+    def _renew(
+        self, tx: Transaction, link_id: int, choice: Choice, read: Document, representative: str | None
+    ) -> None:
+        """Replace an outdated consent without interrupting the link. The previous consent is retained."""
+        lock_exclusive(tx)
+        now, link = self.now(), links.by_id(tx, self._context.cipher, link_id)
+        if link is None or link.state != "active" or not can_renew(link, choice.holder):
+            return
+        if link.consent.get("version") == read.version and not unnamed_recipients(self.terms, link):
+            return
+        consented = consent.given(tx, read, datetime.fromtimestamp(now, UTC), representative=representative)
+        link.consent = consented | {"previous": link.consent}
+        links.save(tx, self._context.cipher, [link])
+        links.set_recipients(tx, link_id, read.recipients)
+        entry = {"act": "link.renew", "links": [link_id], "actor": CITIZEN, "consent": read.version}
+        journal.append(tx, self._context.writer, now, entry, [])
 
     async def _catch_up(self, number: str) -> None:
         """Read the backlog from before the link, either now or when the systems are available again."""
@@ -245,7 +337,7 @@ class Linking:
     def _linked(choices: list[Choice], at: int) -> Choice:
         choice = _chosen(choices, at)
         if choice.link is None:
-            raise refused("MM-LINK-NONE", "этот полис не подключён", "this policy is not linked")
+            raise _not_linked()
         return choice
 
 
@@ -279,11 +371,15 @@ def _origin(address: str) -> str | None:
     return f"{parts.scheme}://{parts.hostname}:{port or default}"
 
 
+def _not_linked() -> Refused:
+    return refused("MM-LINK-NONE", "этот полис не подключён", "this policy is not linked")
+
+
 def _no_session() -> Refused:
     return refused(
         "MM-LINK-SESSION",
         "вход начат в другом окне или слишком давно: войдите ещё раз",
-        "the login began in another window or too long ago: log in again",
+        "the login was started in another window or too long ago: log in again",
     )
 
 
@@ -294,5 +390,5 @@ def _not_confirmed() -> Refused:
         "поликлинике или обратитесь "
         "в поддержку",
         "this policy could not be confirmed. Check its data at Gosuslugi and at the clinic, "
-        "or ask the support",
+        "or contact support",
     )

@@ -15,14 +15,21 @@ from litestar.datastructures import Cookie
 from litestar.params import FromQuery
 from litestar.response import Redirect
 from litestar.types import ControllerRouterHandler
+from msgspec import structs
 
 from medmost.auth.roles import Right
 from medmost.domain.errors import MedmostError, Refused, Transient
+from medmost.domain.values.moscow_time import moscow_time
+from medmost.features.citizen import presenters
 from medmost.features.citizen.presenters import TEXTS, choices_of, paper_of, story_of
+from medmost.features.citizen.schemas import MAX_TEXT_LENGTH
 from medmost.features.citizen.service import Linking
 from medmost.features.citizen.sessions import WHOLE, Visit
+from medmost.features.links.consent_terms import consequences_of
 from medmost.features.links.create import refused
 from medmost.i18n.names import Lang
+from medmost.store.channels.citizen_reports import Topic
+from medmost.web.filters import MAX_DIGITS
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import page
@@ -35,6 +42,10 @@ _STATUS: Final = {
     "MM-LINK-ATTEMPTS": 429,
     "MM-LINK-SESSION": 400,
     "MM-LINK-FORM": 400,
+    "MM-LINK-RECEIPT": 404,
+    "MM-REPORT-LIMIT": 429,
+    "MM-REPORT-RECORD": 404,
+    "MM-REPORT-TEXT": 400,
 }
 """HTTP statuses by error code. Any other rejection is a 403."""
 
@@ -51,9 +62,18 @@ async def home(request: CitizenRequest, ports: Ports) -> Response[Any]:
             [f"lang={_lang(request, None)}"] + ([f"return={quote(back, safe='')}"] if back else [])
         )
         return _page(request, ports, None, "start.html", back=back, login=login)
-    done = request.query_params.get("done", "")
-    views = choices_of(await linking.choices(visit), _lang(request, visit))
-    return _page(request, ports, visit, "home.html", choices=views, done=done)
+    lang = _lang(request, visit)
+    return _page(
+        request,
+        ports,
+        visit,
+        "home.html",
+        choices=choices_of(await linking.choices(visit), lang, linking.terms),
+        done=request.query_params.get("done", ""),
+        consequences=consequences_of(linking.terms)[lang],
+        receipts=[presenters.receipt_of(item, lang) for item in await linking.receipts(visit)],
+        reports=presenters.reports_of(await linking.reports(visit), lang, ports.titles),
+    )
 
 
 @get("/link/login", include_in_schema=False)
@@ -81,10 +101,10 @@ async def consent(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> 
     """Show the consent document."""
     linking, visit = _visit(request, ports)
     lang = _lang(request, visit)
-    found = [item for item in choices_of(await linking.choices(visit), lang) if item.at == at]
-    if not found:
-        raise _invalid_form()
-    return _page(request, ports, visit, "consent.html", choice=found[0], document=linking.document(lang))
+    choice, comes = await _choice(linking, visit, at, lang), presenters.what_comes(linking.terms, lang)
+    return _page(
+        request, ports, visit, "consent.html", choice=choice, document=linking.document(lang), comes=comes
+    )
 
 
 @post("/link/consent", include_in_schema=False, status_code=303)
@@ -95,7 +115,7 @@ async def agree(request: CitizenRequest, ports: Ports) -> Response[Any]:
         raise refused(
             "MM-LINK-CONSENT",
             "отметьте, что вы прочитали согласие и даёте его",
-            "tick that you have read and consent",
+            "select the checkbox to confirm that you have read and accept the consent",
         )
     read: Lang = "en" if form.get("read") == "en" else "ru"
     await linking.agree(visit, _at(form), form.get("sha256", ""), read)
@@ -115,17 +135,99 @@ async def policy(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> R
     linking, visit = _visit(request, ports)
     lang = _lang(request, visit)
     story = story_of(await linking.story(visit, at, lang), lang, ports.titles)
-    (choice,) = [item for item in choices_of(await linking.choices(visit), lang) if item.at == at]
+    choice, show_all = await _choice(linking, visit, at, lang), request.query_params.get("all") == "1"
+    if show_all:
+        copies = [copy for copy in await linking.copies(visit) if copy.choice.at == at]
+        records = [presenters.record_of(item, lang, ports.titles) for copy in copies for item in copy.records]
+        story = structs.replace(story, flowed=records, more=0)
     return _page(request, ports, visit, "policy.html", choice=choice, story=story)
+
+
+@get("/link/report", include_in_schema=False)
+async def report_form(
+    request: CitizenRequest, ports: Ports, at: FromQuery[int], record: FromQuery[int], topic: FromQuery[str]
+) -> Response[Any]:
+    """Show the form for "This is not my record" or "Report an error"."""
+    return await _report_page(request, ports, at, record, _topic(topic))
+
+
+@post("/link/report", include_in_schema=False, status_code=303)
+async def report(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    linking, visit = _visit(request, ports)
+    form = await _form(request, visit)
+    at, record, topic = _at(form), _number(form.get("record", ""), MAX_DIGITS), _topic(form.get("topic", ""))
+    try:
+        await linking.report(visit, at, record, topic, form.get("text", ""))
+    except Refused as error:
+        if error.code not in ("MM-REPORT-TEXT", "MM-REPORT-LIMIT"):
+            raise
+        return await _report_page(request, ports, at, record, topic, form.get("text", ""), error)
+    return Redirect(f"/link?done={topic}", status_code=303)
+
+
+async def _report_page(
+    request: CitizenRequest,
+    ports: ConsolePorts,
+    at: int,
+    pair: int,
+    topic: Topic,
+    text: str = "",
+    error: Refused | None = None,
+) -> Response[Any]:
+    """Render the report form. After an error, it still contains the citizen's text."""
+    linking, visit = _visit(request, ports)
+    lang = _lang(request, visit)
+    return _page(
+        request,
+        ports,
+        visit,
+        "report.html",
+        status_code=_STATUS[error.code] if error else 200,
+        choice=await _choice(linking, visit, at, lang),
+        record=presenters.record_of(await linking.reportable(visit, at, pair, topic), lang, ports.titles),
+        topic=topic.value,
+        text=text,
+        max_length=MAX_TEXT_LENGTH,
+        problem="" if error is None else error.ru if lang == "ru" else error.en,
+    )
+
+
+@get("/link/receipt", include_in_schema=False)
+async def receipt(request: CitizenRequest, ports: Ports, number: FromQuery[int]) -> Response[Any]:
+    """Show a printable withdrawal receipt, followed by the consent that was withdrawn."""
+    linking, visit = _visit(request, ports)
+    found = next((item for item in await linking.receipts(visit) if item.link.id == number), None)
+    if found is None:
+        raise refused("MM-LINK-RECEIPT", "такого подтверждения отзыва нет", "there is no such receipt")
+    view, text = presenters.receipt_of(found, _lang(request, visit)), await linking.consent_text(found.link)
+    return _page(request, ports, visit, "receipt.html", receipt=view, text=text)
+
+
+@get("/link/copy", include_in_schema=False)
+async def readable_copy(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    """Show a printable copy of the citizen's data."""
+    linking, visit = _visit(request, ports)
+    lang, copies = _lang(request, visit), await linking.copies(visit)
+    return _page(
+        request,
+        ports,
+        visit,
+        "copy.html",
+        made_at=moscow_time(linking.now(), lang),
+        operator=linking.terms.legal.operator,
+        copies=[presenters.copy_of(copy, lang, linking.mappings, ports.titles) for copy in copies],
+        receipts=[presenters.receipt_of(item, lang) for item in await linking.receipts(visit)],
+        reports=presenters.reports_of(await linking.reports(visit), lang, ports.titles),
+    )
 
 
 @get("/link/paper", include_in_schema=False)
 async def paper(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
     """Show a printable copy of the accepted consent."""
     linking, visit = _visit(request, ports)
-    choice, text = await linking.paper(visit, at)
-    lang = _lang(request, visit)
-    return _page(request, ports, visit, "paper.html", paper=paper_of(choice, lang), text=text)
+    choice, link, text = await linking.paper(visit, at)
+    view = paper_of(choice.holder, choice.number, link, _lang(request, visit))
+    return _page(request, ports, visit, "paper.html", paper=view, text=text)
 
 
 @get("/link/export", include_in_schema=False)
@@ -148,6 +250,7 @@ async def leave(request: CitizenRequest, ports: Ports) -> Response[Any]:
 
 HANDLERS: Final[list[ControllerRouterHandler]] = [
     home, login, esia, consent, agree, withdraw, policy, paper, export, leave,
+    report_form, report, receipt, readable_copy,
 ]  # fmt: skip
 
 
@@ -192,6 +295,7 @@ def _page(
         "visit": visit,
         "support": ports.support,
         "c": TEXTS[lang],
+        "paragraphs": presenters.paragraphs,
         "back": visit.back if visit else None,
     }
     return page(f"citizen/{template}", lang, status_code=status_code, **(defaults | values))
@@ -221,15 +325,31 @@ async def _form(request: CitizenRequest, visit: Visit) -> dict[str, str]:
     return form
 
 
+async def _choice(linking: Linking, visit: Visit, at: int, lang: Lang) -> presenters.ChoiceView:
+    for choice in choices_of(await linking.choices(visit), lang, linking.terms):
+        if choice.at == at:
+            return choice
+    raise _invalid_form()
+
+
 def _at(form: dict[str, str]) -> int:
-    text = form.get("at", "")
-    if not (text.isascii() and text.isdigit() and len(text) < 4):
+    return _number(form.get("at", ""), 3)
+
+
+def _number(text: str, max_digits: int) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) <= max_digits):
         raise _invalid_form()
     return int(text)
 
 
+def _topic(text: str) -> Topic:
+    if text not in tuple(Topic):
+        raise _invalid_form()
+    return Topic(text)
+
+
 def _invalid_form() -> Refused:
-    return refused("MM-LINK-FORM", "откройте страницу заново и повторите", "open the page again and repeat")
+    return refused("MM-LINK-FORM", "откройте страницу заново и повторите", "reload the page and try again")
 
 
 def _lang(request: CitizenRequest, visit: Visit | None) -> Lang:

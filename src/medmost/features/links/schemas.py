@@ -134,6 +134,6 @@ class Revoked(Struct):
 
 @operation("link.revoke", Right.LINKS)
 class RevokeLink(WriteOperation[Revoked]):
-    """End a link: nothing more is sent from now on"""
+    """Revoke a link: the patient's medical records are no longer sent, but the policy still is"""
 
     id: int

@@ -9,6 +9,7 @@ from medmost.app import App
 from medmost.domain.consent import Suspension
 from medmost.domain.errors import Fatal
 from medmost.domain.values import parse
+from medmost.features.links.consent_terms import consequences_of, store_receipt, terms_of
 from medmost.features.links.schemas import (
     STATES,
     ConfirmLink,
@@ -171,7 +172,9 @@ async def confirm_link(app: App, request: ConfirmLink) -> Link:
 
 async def revoke_link(app: App, request: RevokeLink) -> Revoked:
     """Revoke a link. Raises Fatal MM-LINK-NONE if no active link has this ID."""
-    if not await withdraw_durably(app.context, app.database, request.id, request.actor):
+    consequences = consequences_of(terms_of(app.config, app.context.mappings))
+    receipt = partial(store_receipt, link_id=request.id, consequences=consequences)
+    if not await withdraw_durably(app.context, app.database, request.id, request.actor, receipt):
         ru, en = f"Действующего подключения {request.id} нет", f"there is no active link {request.id}"
         raise Fatal("MM-LINK-NONE", ru, en)
     return Revoked(request.id)

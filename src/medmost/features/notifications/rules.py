@@ -53,6 +53,7 @@ _DIGEST_EVENTS: Final = {
     "refused": ("refused", "refused"),
     "quarantined": ("patient", "stranger"),
     "reassigned": ("patient", "corrected"),
+    "disputed": ("patient", "disputed"),
     "reading": ("reading", "reading"),
     "checkpoint": ("checkpoint", "checkpoint"),
     "insurance": ("refused", "insurance"),

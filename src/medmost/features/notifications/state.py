@@ -31,6 +31,7 @@ EventKind = Literal[
     "still-ok",
     "quarantined",
     "reassigned",
+    "disputed",
     "reading",
     "anchor",
     "anchor-ok",

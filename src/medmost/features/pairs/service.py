@@ -56,7 +56,7 @@ from medmost.features.pairs.schemas import (
     UnfitField,
 )
 from medmost.features.pairs.search import find_pair_ids
-from medmost.store.channels import policy_checks
+from medmost.store.channels import citizen_reports, policy_checks
 from medmost.store.history import journal
 from medmost.store.records import deliveries, pairs
 from medmost.store.records.conflicts import get_open
@@ -106,6 +106,9 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
         work.preload(kind.name, observations)
         for row in held:
             row.pair.hold = row.pair.refused = None
+            if row.pair.disputed:  # only a decision on the citizen's report ends this block
+                reports = citizen_reports.of_pair(tx, app.context.cipher, row.pair.id)
+                row.pair.disputed = any(report.blocks_record for report in reports)
         for observation in observations:
             ingest_record(work, observation)
         for row in held:

@@ -28,6 +28,7 @@ T = TypeVar("T")
 
 TITLES = {
     "journal": ("журнал", "the journal"),
+    "decided_reports": ("рассмотренные обращения", "decided citizen reports"),
     "decided_conflicts": ("решённые противоречия", "decided conflicts"),
     "ended_proposals": ("завершённые действия над многими записями", "ended acts on many records"),
     "judged_values": ("значения решённых сравнений двойного ввода", "values of judged double entries"),

@@ -8,7 +8,7 @@ from medmost.features.stages import pause_store
 from medmost.features.stages.pause_store import pause_details
 from medmost.i18n.names import iso
 from medmost.operations.base import Attention
-from medmost.store.channels import policy_checks
+from medmost.store.channels import citizen_reports, policy_checks
 from medmost.store.controls import bulk_proposals, mapping_versions, trials
 from medmost.store.records import links
 from medmost.store.transaction import Transaction
@@ -39,6 +39,9 @@ def pending_attention_items(tx: Transaction) -> list[Attention]:
         items.append({"what": "insurance", "code": DIFFERS, "kind": "policy", "count": mismatch_count})
     if suspended := links.count_suspended(tx):
         items.append({"what": "link", "code": "MM-LINK-SUSPENDED", "kind": "policy", "count": suspended})
+    open_reports, oldest = citizen_reports.count_open(tx)
+    if open_reports:
+        items.append({"what": "report", "count": open_reports, "since": iso(oldest)})
     return items + [
         {"what": "approval", "page": page, "by": by, "since": iso(at)} for page, by, at in proposed
     ]

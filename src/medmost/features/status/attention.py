@@ -35,6 +35,8 @@ SEVERITY: Final = {
     "invalid": MINOR,
     "insurance": MINOR,
     "link": SERIOUS,
+    "report": SERIOUS,
+    "consent": SERIOUS,
 }
 """The severity of each type of problem.
 
@@ -59,6 +61,8 @@ PAGES: Final = {
     "quarantined": "/waiting?state=quarantined",
     "insurance": "/waiting?state=insurance",
     "link": "/links?state=suspended",
+    "report": "/reports",
+    "consent": "/links",
 }
 """The console page on which an operator handles each type of problem."""
 

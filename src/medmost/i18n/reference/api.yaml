@@ -32,6 +32,8 @@ POST /api/v1/links/erase: Уничтожить данные пациента
 POST /api/v1/links/search: Найти подключения пациента, включая завершённые
 POST /api/v1/links/{id}/confirm: Возобновить приостановленное подключение
 POST /api/v1/links/{id}/revoke: Отозвать подключение
+GET /api/v1/reports: Обращения граждан, начиная со старых
+POST /api/v1/reports/{id}/decide: Подтвердить или отклонить обращение гражданина
 GET /api/v1/crosswalks: Таблицы кодов и полученные коды, которых в них нет
 GET /api/v1/crosswalks/{name}: Одна таблица кодов, её поля и недостающие коды
 GET /api/v1/drift: Обнаруженные изменения формата

@@ -766,6 +766,76 @@ linking:
       ru:
         - пациент слишком мал для собственного согласия или слишком взрослый для согласия представителя
         - '[получите нужное согласие](linking.md#возраст-и-смерть)'
+    MM-LINK-BASIS:
+      en:
+        - "The consent states no legal basis for processing that continues after a withdrawal."
+        - "Set `legal.policy_basis` and, for the `fer` channel, `legal.booking_basis`."
+      ru:
+        - "В согласии не названо основание обработки, которая продолжается после отзыва."
+        - "Задайте `legal.policy_basis`, а для канала `fer` ещё и `legal.booking_basis`."
+    MM-LINK-RECEIPT:
+      en:
+        - "The withdrawal receipt does not exist or belongs to another account."
+        - "Open it from the list at `/link`."
+      ru:
+        - "Подтверждения отзыва нет, или оно относится к другой учётной записи."
+        - "Откройте его из списка на странице `/link`."
+    MM-LINK-RECIPIENT:
+      en:
+        - "Active consents do not name a service that receives personal data."
+        - "Ask the citizens to renew their consent, or disable the channel. For paper consents, set `legal.paper_recipients`."
+      ru:
+        - "В действующих согласиях не назван сервис, который получает персональные данные."
+        - "Попросите граждан обновить согласие или отключите канал. Для бумажных согласий задайте `legal.paper_recipients`."
+    MM-LINK-TEMPLATE:
+      en:
+        - "`templates/consent.yaml` is invalid, so citizens cannot link policies."
+        - "Correct the line that the message names."
+      ru:
+        - "В `templates/consent.yaml` ошибка, поэтому граждане не могут подключить полис."
+        - "Исправьте строку, указанную в сообщении."
+    MM-LINK-VERSION:
+      en:
+        - "The text of the consent has changed, but its version has not."
+        - "Change `version` in `templates/consent.yaml`."
+      ru:
+        - "Текст согласия изменён, а номер редакции остался прежним."
+        - "Измените `version` в `templates/consent.yaml`."
+    MM-REPORT-LIMIT:
+      en:
+        - "The account has sent 10 reports within 24 hours."
+        - "Wait, or contact support."
+      ru:
+        - "С учётной записи отправлено 10 обращений за сутки."
+        - "Подождите или обратитесь в службу поддержки."
+    MM-REPORT-NONE:
+      en:
+        - "The report does not exist or has already been decided."
+        - "Reload the list of reports."
+      ru:
+        - "Обращения нет, или решение по нему уже принято."
+        - "Обновите список обращений."
+    MM-REPORT-NOT-MINE:
+      en:
+        - "A citizen reported that a record is not theirs. It is hidden and is not sent."
+        - "Check the record with the clinic, and decide the report at `/reports`."
+      ru:
+        - "Гражданин сообщил о чужой записи. Она скрыта и не передаётся."
+        - "Проверьте запись вместе с поликлиникой и примите решение на странице `/reports`."
+    MM-REPORT-RECORD:
+      en:
+        - "The reported record is not in the citizen's list."
+        - "Reload the list of records."
+      ru:
+        - "Записи из обращения нет в списке гражданина."
+        - "Обновите список записей."
+    MM-REPORT-TEXT:
+      en:
+        - "The text of a report or reply is empty or longer than 1,000 characters."
+        - "Correct the text."
+      ru:
+        - "Текст обращения или ответа пуст или длиннее 1000 знаков."
+        - "Исправьте текст."
     MM-LINK-NUMBER-REUSED:
       en:
         - a policy number has passed to another patient, and the records under it are held
@@ -1802,6 +1872,13 @@ notifications:
       ru:
         - Система отнесла запись к другому пациенту.
         - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+    MM-NTF-DISPUTED:
+      en:
+        - "A citizen reported that a record is not theirs. It is hidden and is not sent."
+        - "Check the record with the clinic, and decide the report at `/reports`."
+      ru:
+        - "Гражданин сообщил о чужой записи. Она скрыта и не передаётся."
+        - "Проверьте запись вместе с поликлиникой и примите решение на странице `/reports`."
     MM-NTF-LINK:
       en:
         - links were suspended or stopped covering a policy

@@ -149,6 +149,9 @@ stages:
 legal.operator:
   en: The data controller's name and address, as stated in the citizen's consent. Citizens cannot link policies until it is set
   ru: Наименование и адрес оператора персональных данных для текста согласия. Пока параметр не задан, граждане не могут подключать полисы
+legal.paper_recipients:
+  en: 'The federal services that the paper consent form names as recipients: `remd`, `fer`, `smev3`, `ferzl`. If an enabled service is not listed, paper consents are reported as incomplete'
+  ru: 'Федеральные сервисы, названные получателями в бумажном бланке согласия: `remd`, `fer`, `smev3`, `ferzl`. Если включённого сервиса нет в списке, бумажные согласия считаются неполными'
 legal.own_consent_age:
   en: The minimum age at which a patient can consent; your lawyer must confirm it ([age](linking.md#age-and-death))
   ru: Минимальный возраст собственного согласия пациента; его должен подтвердить юрист ([возраст](linking.md#возраст-и-смерть))
@@ -156,8 +159,8 @@ legal.representation_end_age:
   en: The age at which a representative's consent ends; your lawyer must confirm it
   ru: Возраст, с которого не действует согласие представителя; его должен подтвердить юрист
 legal.policy_basis:
-  en: The legal basis for transferring policies
-  ru: Правовое основание передачи полисов
+  en: The legal basis for transferring policies. The consent and the withdrawal receipt quote it
+  ru: Правовое основание передачи полисов. Приводится в согласии и в подтверждении его отзыва
 legal.booking_basis:
   en: The legal basis for transferring a visit that a patient books without a link. It is stored in the journal with each booking
   ru: Правовое основание передачи записи на приём, которую пациент оформил без подключения полиса. Сохраняется в журнале при каждой записи

@@ -440,3 +440,24 @@ def revoke(tx: Transaction, id_: int, at: float) -> bytes | None:
     ).fetchone()
     tx.execute("DELETE FROM policy_check WHERE link = ?", (id_,))
     return row[0] if row else None
+
+
+def set_recipients(tx: Transaction, id_: int, recipients: Iterable[str]) -> None:
+    """Record which services an online consent names, so that they can be counted without decryption."""
+    tx.execute("UPDATE link SET recipients = ? WHERE id = ?", (" ".join(recipients), id_))
+
+
+def count_by_recipients(tx: Transaction) -> dict[str | None, int]:
+    """Count the active links by the services that their consents name. None is the key for paper consents."""
+    query = "SELECT recipients, COUNT(*) FROM link WHERE state = 'active' GROUP BY recipients"
+    return {recipients: int(count) for recipients, count in tx.execute(query)}
+
+
+def set_receipt(tx: Transaction, id_: int, digest: str) -> None:
+    tx.execute("UPDATE link SET receipt = ? WHERE id = ?", (digest, id_))
+
+
+def receipt_of(tx: Transaction, id_: int) -> str | None:
+    """Return the hash of the terms under which a link was withdrawn, or None."""
+    row = tx.execute("SELECT receipt FROM link WHERE id = ?", (id_,)).fetchone()
+    return None if row is None else row[0]

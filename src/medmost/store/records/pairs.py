@@ -47,6 +47,7 @@ class Decisions(msgspec.Struct):
     row_channels: dict[str, str] = {}
     undo_until: float = 0.0
     read_by: str = ""
+    disputed: bool = False
 
 
 _NO_DECISIONS = Decisions()
@@ -157,6 +158,7 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> PairRow:
         asked=decisions.asked,
         row_channels=decisions.row_channels,
         undo_until=decisions.undo_until,
+        disputed=decisions.disputed,
         closed=state == PairState.CLOSED,
     )
     seen_at = {
@@ -446,6 +448,7 @@ def _encrypt_row(row: PairRow, cipher: Cipher, *, whole: bool = False) -> tuple[
         pair.row_channels,
         pair.undo_until,
         row.read_by,
+        pair.disputed,
     )
     has_no_decisions = decisions == _NO_DECISIONS
     return (

@@ -38,7 +38,7 @@ def record_entry(
     first entry that opens a new comparison.
     """
     trial = _active_trial(work, row)
-    held = row.pair.hold not in (None, Hold.REASSIGNED)
+    held = row.pair.hold not in (None, Hold.REASSIGNED) or row.pair.disputed
     if (
         trial is None
         or held

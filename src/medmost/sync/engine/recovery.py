@@ -6,7 +6,7 @@ rollback also triggers a safety stop, because no operator has reviewed it yet.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from medmost.domain.brakes import BrakeVerdict
 from medmost.store import erasure, key_ring, rollback, settings
@@ -108,12 +108,22 @@ def _erase_again(tx: Transaction, context: Context, entry: Erasure) -> None:
     )  # fmt: skip
 
 
-async def withdraw_durably(context: Context, database: Database, link_id: int, actor: str) -> bool:
-    """Revoke a link so that the withdrawal survives a failover. Return False if the link is not in force."""
+async def withdraw_durably(
+    context: Context,
+    database: Database,
+    link_id: int,
+    actor: str,
+    store_receipt: Callable[[Transaction], None] = lambda _: None,
+) -> bool:
+    """Revoke a link so that the withdrawal survives a failover. Return False if the link is not in force.
+
+    `store_receipt` runs in the same transaction.
+    """
 
     def revoke(tx: Transaction) -> Withdrawal | None:
         if not close_link(tx, context, link_id, actor):
             return None
+        store_receipt(tx)
         query = "SELECT id, consent_hash, created_at FROM link WHERE id = ?"
         return Withdrawal(*tx.execute(query, (link_id,)).fetchone())
 

@@ -85,7 +85,7 @@ def repair_pairs(
     work.load(task.pair for task in tasks)
     for task in tasks:
         row = work.rows.get(task.pair)
-        if row is not None and not row.pair.closed and not row.pair.hold:
+        if row is not None and not row.pair.closed and not row.pair.hold and not row.pair.disputed:
             _repair_pair(work, row, task)
     work.commit()
     return {task.pair: _build_result(work, work.rows[task.pair]) for task in tasks if task.pair in work.rows}

@@ -210,7 +210,9 @@ def search_next_batch(tx: Transaction, context: Context) -> bool:
 
 # ---------------------------------------------------------------- manual decisions
 def review_reason(pair: Pair) -> str | None:
-    """Return the reason why a pair needs manual review (a hold or an uncertain policy holder), or None."""
+    """Return the reason why a pair needs manual review (a hold, a report or a new policy), or None."""
+    if pair.disputed and pair.hold is None:
+        return "disputed"
     return pair.hold or (NEW_POLICY_REASON if pair.may_follow is not None else None)
 
 

@@ -354,8 +354,10 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
     finalized = other.now is not None and is_rejected_record(work.context.kind(pair.kind), other.now)
     read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
     expired = work.now >= sent.until
+    read_only = read_only or pair.disputed
     if not read_only:
         sent.until = work.now + work.context.lease
+        sent.at = int(work.now) if sent.at else 0
     return _build_request(work, row, claimed, side, sent, again=True, only_look=read_only, ended=expired)
 
 
@@ -400,6 +402,8 @@ def _prepare_write(
         origin=origin_id if planned.op == "create" else None,
         until=work.now + work.context.lease,
     )
+    if mapping.kind.personal:
+        sent.at = int(work.now)
     _record_decisions(work, row, merged, side)
     if side is Side.GOSUSLUGI:
         _record_channels(pair, mapping.kind, planned.fields)

@@ -11,9 +11,9 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from medmost.domain.consent import AGE_SUSPENSIONS, AgeLimits, Suspension, age, age_suspension
-from medmost.domain.identity import Person, compare_with_consenter
-from medmost.domain.record import Pair
-from medmost.domain.states import Hold
+from medmost.domain.identity import Person, compare_with_consenter, person_of, same_person
+from medmost.domain.record import BOTH, Pair
+from medmost.domain.states import Hold, Presence
 from medmost.store.records import links, patients
 from medmost.store.records.links import Link
 
@@ -50,8 +50,11 @@ def authorize(
         patient: The blind index of the policy number that the data is filed under.
         pair: The record, if the question is about a single record.
         requested: The patient is booking or cancelling a visit, which needs no link.
-        viewer: The person for whom a citizen has logged in. It must be the person who consented.
+        viewer: The person for whom a citizen has logged in. It must be the person who consented,
+            and a policy must describe this person.
     """
+    if pair is not None and viewer is not None and pair.kind == "policy":
+        return Access.ALLOWED if _is_policy_of(pair, viewer) else Access.HELD
     if pair is not None and not work.context.mappings[pair.kind].kind.personal:
         return Access.ALLOWED
     if viewer is None and (requested or (pair is not None and pair.asked)):
@@ -62,7 +65,23 @@ def authorize(
         access = _access_by_link(work, patient, viewer)
     if access is Access.ALLOWED and pair is not None and pair.hold not in (None, Hold.REASSIGNED):
         return Access.HELD
+    if access is Access.ALLOWED and pair is not None and pair.disputed:
+        return Access.HELD
     return access
+
+
+def _is_policy_of(policy: Pair, viewer: Person) -> bool:
+    """Return whether every stored copy of a policy certainly describes the viewer."""
+    copies = [policy.side(side) for side in BOTH if policy.side(side).presence == Presence.HERE]
+    numbers = (viewer.policy_number or "",)
+    return (
+        bool(copies)
+        and policy.hold is None
+        and all(
+            copy.now is not None and same_person(person_of(copy.now, former=numbers), viewer).answer == "same"
+            for copy in copies
+        )
+    )
 
 
 def _access_by_link(work: WorkingSet, patient: bytes | None, viewer: Person | None) -> Access:

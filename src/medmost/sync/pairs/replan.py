@@ -211,6 +211,8 @@ def merge_halves(work: UnitOfWork, half: PairRow, other: PairRow, but: Side | No
     The merge requires that `other` is missing exactly this side and that no write to it is pending. `but` is
     a side of `half` to ignore, because `other` already contains the record that superseded it.
     """
+    if half.pair.disputed:
+        return False  # the record would escape the citizen's report
     for side in BOTH:
         source, target = half.pair.side(side), other.pair.side(side)
         source_opposite = half.pair.side(side.other)
@@ -315,6 +317,8 @@ def _applicable_states(
     if not allowed:  # nothing is propagated, so no manual decision is required
         yield PairState.NO_CONSENT
     if pair.hold not in (None, Hold.REASSIGNED) or pair.may_follow is not None:
+        yield PairState.AMBIGUOUS
+    if pair.disputed:
         yield PairState.AMBIGUOUS
     if pair.gosuslugi.problems or pair.emias.problems:
         yield PairState.INVALID

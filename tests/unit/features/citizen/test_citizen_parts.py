@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from medmost.domain.identity import Person
-from medmost.features.citizen import consent, sessions
+from medmost.features.citizen import sessions
 from medmost.features.citizen.sessions import Visits
 from medmost.features.links.matching import matches
 from medmost.systems.gosuslugi.login import EsiaAccount, login_error
@@ -165,12 +165,3 @@ def test_refusals_of_esia_have_their_own_words() -> None:
         text: login_error(text).code for text in ("ESIA-007055: x", "ESIA-007004: x", "ESIA-007053: x", "")
     }
     assert list(codes.values()) == ["MM-LINK-UNTRUSTED", "MM-LINK-DECLINED", "MM-LINK-ESIA", "MM-LINK-ESIA"]
-
-
-def test_consent_names_operator_and_version() -> None:
-    for lang in ("ru", "en"):
-        one = consent.document(lang, "ООО «Мост»")  # type: ignore[arg-type]  # the two languages
-        other = consent.document(lang, "")  # type: ignore[arg-type]  # the two languages
-        assert "ООО «Мост»" in one.text
-        assert consent.VERSION in one.text
-        assert one.sha256 != other.sha256

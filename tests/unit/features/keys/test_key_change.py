@@ -24,6 +24,7 @@ from medmost.features.keys import reencrypt, rotation
 from medmost.features.keys.key_file import KeyFile
 from medmost.features.state.restore import restore_state
 from medmost.store import key_ring
+from medmost.store.channels import citizen_reports
 from medmost.store.history import journal
 from medmost.store.records import links, pairs, patients
 from medmost.store.schema.tables import metadata
@@ -31,6 +32,7 @@ from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link
 from support.console.conflicts import listed_conflicts
 from support.memory.app import MASTER, Town, mappings, town
+from support.memory.citizen import citizen_pages, session_of
 
 ANNA, BORIS, CLARA = "7756410834123459", "7752410895000045", "7748410896000058"
 PEOPLE: dict[str, dict[str, Any]] = {
@@ -52,6 +54,8 @@ INDEXES = (
     ("link", "policy_index"),
     ("link", "account_index"),
     ("comparison", "patient_index"),
+    ("citizen_report", "patient_index"),
+    ("citizen_report", "account_index"),
 )
 
 
@@ -132,6 +136,9 @@ async def populate(folder: Path) -> dict[Side, Any]:
                 tx, [(links.patient_index(here.context.cipher, "7700000000000000"), 1)]
             )
 
+        pages, boris = citizen_pages(here), session_of(here, BORIS)
+        (record,) = (await pages.story(boris, 0, "ru")).flowed
+        await pages.report(boris, 0, record.id, citizen_reports.Topic.ERROR, "Неверная дата")
         await here.database.write(add_checkpoint_and_previous_number)
         return here.systems
 
@@ -149,6 +156,7 @@ def snapshot(tx: Any, cipher: Cipher) -> dict[str, Any]:
         "keys": pairs.ids_by_keys(tx, "result", [cipher.blind("key result", "d-1")]).popitem()[1],
         "snils": patients.with_snils(tx, cipher, str(PEOPLE[ANNA]["snils"])),
         "links": links.list_all(tx, cipher),
+        "reports": citizen_reports.of_author(tx, cipher, f"oid-{BORIS}")[0].contents,
         "accounts": len(links.of_accounts(tx, cipher, [f"oid-{ANNA}"])),
         "conflicts": [(conflict.gosuslugi, conflict.emias) for conflict in listed_conflicts(tx, cipher)],
         "journal": journal.verify(tx, cipher),

@@ -17,7 +17,7 @@ from medmost.domain.errors import Fatal, Refused
 from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.citizen import history
+from medmost.features.citizen import export
 from medmost.features.citizen.policies import Choice, choices_of
 from medmost.features.links.create import LinkRequest, open_link
 from medmost.features.links.schemas import ConfirmLink
@@ -107,7 +107,9 @@ class Clinic:
 
     async def shown(self, choice: Choice) -> list[str]:
         """Return the results in the citizen's export, which uses the same records as the citizen's page."""
-        copy = await self.here.database.read(lambda tx: history.export(tx, self.here.context, [choice]))
+        copy = export.as_json(
+            await self.here.database.read(lambda tx: export.collect(tx, self.here.context, [choice])), 0
+        )
         return [record["emias"]["title"] for policy in copy["policies"] for record in policy["records"]]
 
     async def release(self, kind: str, state: str) -> None:

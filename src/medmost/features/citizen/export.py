@@ -1,0 +1,117 @@
+"""The citizen's copy of their data, as the contents of a printable page and as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import UTC, datetime
+from typing import Any
+
+import msgspec
+
+from medmost.domain.record import Side
+from medmost.features.citizen import history
+from medmost.features.citizen.history import Flowed
+from medmost.features.citizen.policies import Choice
+from medmost.features.citizen.receipts import Receipt
+from medmost.features.citizen.reports import OwnReport
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+
+
+class PolicyCopy(msgspec.Struct, frozen=True):
+    """The data of one policy. Without a link, only the policy record is included."""
+
+    choice: Choice
+    policies: list[Flowed]
+    records: list[Flowed]
+    rows: dict[int, PairRow]
+
+
+def collect(
+    tx: Transaction, context: Context, choices: Iterable[Choice], standing: dict[str, Any] | None = None
+) -> list[PolicyCopy]:
+    """Return the data that the citizen may see, for each policy that has any."""
+    copies = []
+    for choice in choices:
+        if choice.obstacle:
+            continue
+        policies, (records, _) = (
+            history.policy_rows(tx, context, choice),
+            history.visible_rows(tx, context, choice),
+        )
+        if policies or choice.link is not None:
+            copies.append(
+                PolicyCopy(
+                    choice,
+                    history.describe(tx, context, policies, standing),
+                    history.describe(tx, context, records, standing),
+                    {row.pair.id: row for row in (*policies, *records)},
+                )
+            )
+    return copies
+
+
+def as_json(
+    copies: Iterable[PolicyCopy],
+    now: float,
+    receipts: Iterable[Receipt] = (),
+    reports: Iterable[OwnReport] = (),
+) -> dict[str, Any]:
+    """Return the data with canonical field names."""
+    return {
+        "medmost": 1,
+        "made_at": _iso(now),
+        "policies": [_policy(copy) for copy in copies],
+        "withdrawals": [
+            {
+                "receipt": receipt.link.id,
+                "policy_number": receipt.number,
+                "consent": receipt.link.consent,
+                "linked_at": _iso(receipt.link.created_at),
+                "withdrawn_at": _iso(receipt.link.revoked_at),
+            }
+            for receipt in receipts
+        ],
+        "reports": [
+            {
+                "id": report.id,
+                "kind": report.kind,
+                "topic": report.topic,
+                "state": report.state,
+                "text": report.contents.text,
+                "reply": report.contents.reply,
+                "created_at": _iso(report.created_at),
+                "decided_at": _iso(report.decided_at),
+            }
+            for report in (item.report for item in reports)
+        ],
+    }
+
+
+def _policy(copy: PolicyCopy) -> dict[str, Any]:
+    choice, link = copy.choice, copy.choice.link
+    return {
+        "policy_number": link.policy_number if link else choice.number,
+        "account": choice.holder.oid,
+        "consent": link.consent if link else None,
+        "linked_at": _iso(link.created_at) if link else None,
+        "policy_records": [_record(record, copy.rows[record.id]) for record in copy.policies],
+        "records": [_record(record, copy.rows[record.id]) for record in copy.records],
+    }
+
+
+def _record(record: Flowed, row: PairRow) -> dict[str, Any]:
+    sides = {side.value: row.pair.side(side).now for side in Side if row.pair.side(side).now is not None}
+    summary = {
+        "kind": record.kind,
+        "state": row.state,
+        "status": record.state,
+        "sent_at": _iso(record.sent_at),
+    }
+    is_invalid = any(row.pair.side(side).problems for side in Side)
+    return summary | sides | ({"readable_fields": record.fields} if is_invalid else {})
+
+
+def _iso(at: float | None) -> str | None:
+    return None if at is None else datetime.fromtimestamp(at, UTC).isoformat()

@@ -1,0 +1,217 @@
+"""Reports from citizens that a record is not theirs or contains an error, and operators' decisions on them.
+
+"This is not my record" sets `Pair.disputed`, which `authorize` and the merge honor. The flag is separate from
+`Pair.hold`, because the engine replaces and releases holds automatically. The free text is stored encrypted
+and never reaches the journal, a log or a notification.
+"""
+
+from __future__ import annotations
+
+import unicodedata
+from collections.abc import Iterable, Sequence
+from functools import partial
+from typing import Final
+
+import msgspec
+
+from medmost.app import App
+from medmost.domain.errors import Fatal, Refused
+from medmost.domain.states import PairState
+from medmost.features.citizen import history
+from medmost.features.citizen.history import Flowed
+from medmost.features.citizen.policies import Choice, accessible_holders
+from medmost.features.citizen.schemas import MAX_TEXT_LENGTH, CitizenReport, DecideReport, ListReports
+from medmost.features.common.service import deliver
+from medmost.store.channels import citizen_reports
+from medmost.store.channels.citizen_reports import Contents, Report, ReportState, Topic
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.policy_identity import POLICY
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
+
+NOT_MINE: Final = "MM-REPORT-NOT-MINE"
+MAX_REPORTS, WINDOW_SECONDS = 10, 86400.0
+"""The rate limit per account. It is counted in the database, so a restart does not reset it."""
+DEFAULT_PAGE_SIZE: Final = 200
+
+
+def clean_text(text: str, *, required: bool) -> str:
+    """Remove control and invisible characters, which could disguise the text on a page or in a terminal.
+
+    Raises Refused MM-REPORT-TEXT if the text is too long, or is required and empty.
+    """
+    lines = (line.replace("\t", " ") for line in text.splitlines())
+    cleaned = "\n".join(
+        "".join(char for char in line if not unicodedata.category(char).startswith("C")) for line in lines
+    ).strip()
+    if len(cleaned) > MAX_TEXT_LENGTH or (required and not cleaned):
+        ru, en = (
+            f"введите текст не длиннее {MAX_TEXT_LENGTH} знаков",
+            f"enter up to {MAX_TEXT_LENGTH} characters",
+        )
+        raise Refused("MM-REPORT-TEXT", ru, en)
+    return cleaned
+
+
+# ---------------------------------------------------------------- the citizen's side
+def reportable_row(tx: Transaction, context: Context, choice: Choice, pair: int, topic: Topic) -> PairRow:
+    """Return a record that the citizen can see. A policy can be reported only for an error.
+
+    Raises Refused MM-REPORT-RECORD otherwise, without revealing whether the record exists.
+    """
+    rows = history.visible_rows(tx, context, choice)[0]
+    if topic is Topic.ERROR:
+        rows += history.policy_rows(tx, context, choice)
+    for row in rows:
+        if row.pair.id == pair and row.state not in (PairState.CLOSED, PairState.NO_CONSENT):
+            return row
+    raise Refused("MM-REPORT-RECORD", "этой записи нет в вашем списке", "this record is not in your list")
+
+
+def submit(
+    tx: Transaction, context: Context, choice: Choice, *, author: str, pair: int, topic: Topic, text: str
+) -> int:
+    """Store a report and return its ID. Submitting the same form again returns the same report.
+
+    Raises Refused with MM-REPORT-TEXT, MM-REPORT-RECORD or MM-REPORT-LIMIT.
+    """
+    assert choice.link is not None
+    text, now = clean_text(text, required=topic is Topic.ERROR), context.clock.now()
+    lock_exclusive(tx)  # serializes the rate limit, and later claims see the block
+    earlier = citizen_reports.of_author(tx, context.cipher, author)
+    for report in earlier:
+        if (report.pair, report.topic, report.state, report.contents.text) == (pair, topic, "open", text):
+            return report.id
+    row = reportable_row(tx, context, choice, pair, topic)
+    if sum(now - report.created_at < WINDOW_SECONDS for report in earlier) >= MAX_REPORTS:
+        raise Refused(
+            "MM-REPORT-LIMIT",
+            f"за сутки можно отправить не больше {MAX_REPORTS} обращений: напишите в службу поддержки",
+            f"you can send up to {MAX_REPORTS} reports a day: please contact support",
+        )
+    assert row.patient_index is not None
+    id_ = citizen_reports.add(
+        tx,
+        context.cipher,
+        Contents(choice.holder.oid, text),
+        pair=pair,
+        link=choice.link.id,
+        kind=row.pair.kind,
+        topic=topic,
+        patient=row.patient_index,
+        author=author,
+        at=now,
+    )
+    work = UnitOfWork(tx, context, f"report.{topic}")
+    if topic is Topic.NOT_MINE:
+        work.emit_event("disputed", "", row.pair.kind, NOT_MINE)
+    _update_block(work, pair)
+    work.commit(actor="citizen", report=id_)
+    return id_
+
+
+def _update_block(work: UnitOfWork, pair: int) -> None:
+    """Block or release a record according to its reports. This also names it in the journal entry."""
+    work.load([pair])
+    if (row := work.rows.get(pair)) is not None:
+        reports = citizen_reports.of_pair(work.tx, work.context.cipher, pair)
+        row.pair.disputed = any(report.blocks_record for report in reports)
+        replan(work, row)
+
+
+class OwnReport(msgspec.Struct, frozen=True):
+    """A report as its author sees it. `record` is None if the author may no longer see the record."""
+
+    report: Report
+    holder: EsiaPolicyHolder
+    record: Flowed | None
+
+
+def own_reports(
+    tx: Transaction,
+    context: Context,
+    author: str,
+    holders: Iterable[EsiaPolicyHolder],
+    choices: Sequence[Choice],
+) -> list[OwnReport]:
+    """Return an account's reports about the patients for whom it can still act, newest first."""
+    by_account = {holder.oid: holder for holder in accessible_holders(tx, context, holders)}
+    reports = [
+        report
+        for report in citizen_reports.of_author(tx, context.cipher, author)
+        if report.contents.holder in by_account
+    ]
+    reported = {report.pair for report in reports}
+    rows = [
+        row
+        for choice in (choices if reports else ())
+        for row in history.visible_rows(tx, context, choice)[0]
+        if row.pair.id in reported and row.pair.kind != POLICY
+    ]
+    records = {record.id: record for record in history.describe(tx, context, rows)}
+    return [
+        OwnReport(report, by_account[report.contents.holder], records.get(report.pair)) for report in reports
+    ]
+
+
+# ---------------------------------------------------------------- the operator's side
+async def list_reports(app: App, request: ListReports) -> list[CitizenReport]:
+    """Return the reports in a state, oldest first."""
+    read = partial(
+        citizen_reports.page,
+        cipher=app.context.cipher,
+        state=request.state,
+        after=request.after or 0,
+        limit=request.limit or DEFAULT_PAGE_SIZE,
+    )
+    return [_line(report) for report in await app.database.read(read)]
+
+
+async def decide_report(app: App, request: DecideReport) -> CitizenReport:
+    """Confirm or reject a report. Rejecting "This is not my record" releases the record.
+
+    A confirmed report of that type can still be rejected later, because nothing else ends the block if the
+    clinic finds that the record is correct.
+
+    Raises:
+        Refused: MM-REPORT-TEXT if the reply is empty or too long.
+        Fatal: MM-REPORT-NONE if the report does not exist or has already been decided.
+    """
+    reply, context = clean_text(request.reply, required=True), app.context
+
+    def decide(tx: Transaction) -> CitizenReport:
+        lock_exclusive(tx)
+        report = citizen_reports.by_id(tx, context.cipher, request.id)
+        if report is None or not (
+            report.state is ReportState.OPEN or (report.blocks_record and not request.confirmed)
+        ):
+            ru = f"Обращения {request.id} нет, или решение по нему уже принято"
+            raise Fatal("MM-REPORT-NONE", ru, f"report {request.id} does not exist or has been decided")
+        state = ReportState.CONFIRMED if request.confirmed else ReportState.REJECTED
+        citizen_reports.decide(tx, context.cipher, report, state, reply, request.actor, context.clock.now())
+        work = UnitOfWork(tx, context, f"report.{state}")
+        _update_block(work, report.pair)
+        work.commit(actor=request.actor, report=report.id)
+        return _line(citizen_reports.by_id(tx, context.cipher, report.id) or report)
+
+    decided = await app.database.write(decide)
+    await deliver(app)
+    return decided
+
+
+def _line(report: Report) -> CitizenReport:
+    return CitizenReport(
+        id=report.id,
+        pair=report.pair,
+        kind=report.kind,
+        topic=report.topic.value,
+        state=report.state.value,
+        text=report.contents.text,
+        reply=report.contents.reply,
+        created_at=report.created_at,
+        decided_at=report.decided_at,
+        decided_by=report.decided_by,
+    )

@@ -1,0 +1,54 @@
+"""Requests and responses for the operator's handling of citizens' reports."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+from msgspec import Meta, Struct
+
+from medmost.operations.base import Request, WriteOperation, operation
+from medmost.operations.rights import Right
+
+STATES: Final = ("open", "confirmed", "rejected")
+MAX_TEXT_LENGTH: Final = 1000
+
+
+class CitizenReport(Struct, kw_only=True):
+    """A citizen's report about a record.
+
+    `topic` is `not_mine` or `error`, and `state` is `open`, `confirmed` or `rejected`. `text` is the
+    citizen's own input, so clients must treat it as plain text.
+    """
+
+    id: int
+    pair: int
+    kind: str
+    topic: str
+    state: str
+    text: str
+    reply: str
+    created_at: float
+    decided_at: float | None
+    decided_by: str | None
+
+
+@operation("report.list", Right.VALUES)
+class ListReports(Request[list[CitizenReport]]):
+    """List citizens' reports about their records, oldest first"""
+
+    state: str = "open"
+    after: int | None = None
+    limit: int | None = None
+
+
+@operation("report.decide", Right.WORK)
+class DecideReport(WriteOperation[CitizenReport]):
+    """Confirm or reject a citizen's report
+
+    The citizen sees `reply`. A record that was reported as another person's stays blocked if the report is
+    confirmed, and is sent and shown again if it is rejected.
+    """
+
+    id: int
+    confirmed: bool
+    reply: Annotated[str, Meta(max_length=2 * MAX_TEXT_LENGTH)]

@@ -1,0 +1,240 @@
+"""The terms of the consent and of its withdrawal, derived from the enabled channels and retention settings.
+
+The consent and the withdrawal receipt use the same lists, so they cannot contradict each other.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import time
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Final
+
+import msgspec
+import structlog
+
+from medmost.app import TEMPLATES_DIR
+from medmost.config import Config
+from medmost.config.defaults import CONSENT_TEMPLATE
+from medmost.config.settings import Keep, Legal
+from medmost.domain.errors import Fatal
+from medmost.domain.kinds import Kind
+from medmost.domain.record import Side
+from medmost.features.links.consent_template import LANGUAGES, Template, builtin_template, fill, load_template
+from medmost.i18n.names import Lang
+from medmost.i18n.system_titles import custom_title
+from medmost.mapping.compiler import KindMapping
+from medmost.operations.base import Attention
+from medmost.store import settings
+from medmost.store.records import links
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.policy_identity import POLICY
+
+log = structlog.get_logger("medmost.linking")
+SERVICES: Final = {"remd": "РЭМД", "fer": "КУ ФЭР", "smev3": "СМЭВ", "ferzl": "ФЕРЗЛ"}
+"""The short name of each service that can receive personal data in addition to the two systems."""
+UNNAMED_RECIPIENT: Final = "MM-LINK-RECIPIENT"
+GAP_CACHE_SECONDS: Final = 30.0
+_DAYS_PER_YEAR: Final = 365.25
+
+
+class Terms(msgspec.Struct, frozen=True, kw_only=True):
+    """The facts that a consent must state. `file` is the deployment's template, which need not exist."""
+
+    kinds: tuple[Kind, ...]
+    legal: Legal = Legal()
+    keep: Keep = Keep()
+    ferzl: bool = False
+    file: Path | None = None
+
+    @property
+    def sent_kinds(self) -> list[Kind]:
+        """The personal kinds that have a channel to Gosuslugi."""
+        return [kind for kind in self.kinds if kind.personal and kind.channel != "none"]
+
+    @property
+    def recipients(self) -> list[str]:
+        """The keys of `SERVICES` that receive personal data."""
+        used = {kind.channel for kind in self.sent_kinds} | ({"ferzl"} if self.ferzl else set())
+        return [name for name in SERVICES if name in used]
+
+
+def terms_of(config: Config, mappings: Mapping[str, KindMapping]) -> Terms:
+    return Terms(
+        kinds=tuple(mapping.kind for mapping in mappings.values()),
+        legal=config.legal,
+        keep=config.keep,
+        ferzl=bool(config.systems.ferzl.url),
+        file=config.folder / TEMPLATES_DIR / CONSENT_TEMPLATE.name,
+    )
+
+
+class Consequences(msgspec.Struct, frozen=True):
+    """The effects of a withdrawal, in one language."""
+
+    operator: str
+    stops: list[str]
+    continues: list[str]
+    retained: list[str]
+
+
+class _Writer:
+    """A builder of the lists for one language."""
+
+    def __init__(self, terms: Terms, template: Template, lang: Lang) -> None:
+        self._terms, self._lang, self._phrases = terms, lang, template.wording(lang).phrases
+
+    def phrase(self, name: str, **values: str) -> str:
+        return fill(self._phrases[name], values)
+
+    def records(self, *channels: str) -> list[str]:
+        """Return the descriptions of the kinds that use these channels, or of all kinds that are sent."""
+        return [
+            self.phrase(f"record_{kind.name}")
+            if f"record_{kind.name}" in self._phrases
+            else (kind.title_en if self._lang == "en" else kind.title_ru)
+            for kind in self._terms.sent_kinds
+            if not channels or kind.channel in channels
+        ]
+
+    def recipients(self) -> list[str]:
+        return [
+            self.phrase(f"recipient_{name}", records=", ".join(self.records(name)))
+            for name in (*(side.value for side in Side), *self._terms.recipients)
+        ]
+
+    def consequences(self) -> Consequences:
+        terms, services, keep = self._terms, self._terms.recipients, self._terms.keep
+        transferred = self.records("exchange", "smev3", "remd")
+        stops = [self.phrase("stops_records", records=", ".join(transferred))] if transferred else []
+        stops += [self.phrase(f"stops_{name}") for name in ("remd", "ferzl") if name in services]
+        stops.append(self.phrase("stops_copies"))
+        policy_is_sent = any(kind.name == POLICY and kind.channel != "none" for kind in terms.kinds)
+        policy = "continues_policy" if policy_is_sent else "continues_policy_stored"
+        continues = [self.phrase(policy, basis=self._basis(terms.legal.policy_basis))]
+        retained = [self.phrase("retained_policy")]
+        if "remd" in services:
+            retained.append(self.phrase("retained_documents", period=period(keep.documents, self._lang)))
+        if "fer" in services:
+            continues.append(self.phrase("continues_booking", basis=self._basis(terms.legal.booking_basis)))
+            retained.append(self.phrase("retained_bookings"))
+        retained += [
+            self.phrase("retained_decisions", period=period(keep.decided, self._lang)),
+            self.phrase("retained_journal", period=period(keep.journal, self._lang)),
+            self.phrase("retained_backups"),
+        ]
+        return Consequences(terms.legal.operator, stops, continues, retained)
+
+    def _basis(self, basis: str) -> str:
+        return basis or self.phrase("no_basis")
+
+
+def consent_text(terms: Terms, template: Template, lang: Lang) -> str:
+    """Return the text of the consent. Each list item is a line that starts with a hyphen."""
+    writer = _Writer(terms, template, lang)
+    consequences = writer.consequences()
+
+    def as_list(items: Iterable[str]) -> str:
+        return "\n".join(f"- {' '.join(item.split())}" for item in items) or f"- {writer.phrase('nothing')}"
+
+    values = {
+        "version": str(template.version),
+        "operator": terms.legal.operator,
+        "emias": writer.phrase("emias" if custom_title(Side.EMIAS) is None else "emias_replaced"),
+        "records": as_list(writer.records()),
+        "recipients": as_list(writer.recipients()),
+        "continues": as_list(consequences.continues),
+        "retained": as_list(consequences.retained),
+    }
+    return fill(template.wording(lang).consent, values)
+
+
+def period(days: int, lang: Lang) -> str:
+    """Format a retention period in years if it is a whole number of years, and in days otherwise."""
+    years = round(days / _DAYS_PER_YEAR)
+    in_years = years > 0 and abs(days - years * _DAYS_PER_YEAR) < 1
+    count = years if in_years else days
+    if lang == "en":
+        return f"{count} {'year' if in_years else 'day'}{'' if count == 1 else 's'}"
+    one, few, many = ("год", "года", "лет") if in_years else ("день", "дня", "дней")
+    last_digit = 0 if 11 <= count % 100 <= 14 else count % 10
+    return f"{count} {one if last_digit == 1 else few if 2 <= last_digit <= 4 else many}"
+
+
+# ---------------------------------------------------------------- withdrawal receipts
+def consequences_of(terms: Terms) -> dict[Lang, Consequences]:
+    """Return the effects of a withdrawal in both languages. An invalid template never prevents one."""
+    try:
+        template = load_template(terms.file)
+    except Fatal:
+        log.warning("the consent template is invalid; using the built-in withdrawal terms")
+        template = builtin_template()
+    return {lang: _Writer(terms, template, lang).consequences() for lang in LANGUAGES}
+
+
+def store_receipt(tx: Transaction, link_id: int, consequences: Mapping[Lang, Consequences]) -> None:
+    """Record the terms of a withdrawal, so that later changes to the settings do not alter its receipt."""
+    text = msgspec.json.encode(consequences)
+    digest = hashlib.sha256(text).hexdigest()
+    settings.set_setting(tx, f"withdrawal.{digest}", text.decode())
+    links.set_receipt(tx, link_id, digest)
+
+
+def stored_receipt(tx: Transaction, link: links.Link) -> dict[Lang, Consequences] | None:
+    """Return the terms under which a link was withdrawn, or None if it has no receipt."""
+    digest = links.receipt_of(tx, link.id)
+    text = settings.setting(tx, f"withdrawal.{digest}") if digest else None
+    return None if text is None else msgspec.json.decode(text, type=dict[Lang, Consequences])
+
+
+# ---------------------------------------------------------------- existing consents
+class Gaps(msgspec.Struct, frozen=True):
+    """The active consents that do not name a current recipient.
+
+    Attributes:
+        online, paper: The number of affected consents of each type.
+        by_recipient: The number of affected consents for each key of `SERVICES`.
+    """
+
+    online: int = 0
+    paper: int = 0
+    by_recipient: dict[str, int] = {}
+
+    @property
+    def total(self) -> int:
+        return self.online + self.paper
+
+
+def find_gaps(tx: Transaction, terms: Terms) -> Gaps:
+    """Count the affected consents. A paper consent is taken to name `legal.paper_recipients`."""
+    if not terms.recipients:
+        return Gaps()
+    online, paper, by_recipient = 0, 0, Counter[str]()
+    for named, count in links.count_by_recipients(tx).items():
+        covered = terms.legal.paper_recipients if named is None else named.split()
+        if missing := [name for name in terms.recipients if name not in covered]:
+            by_recipient.update(dict.fromkeys(missing, count))
+            online, paper = (online, paper + count) if named is None else (online + count, paper)
+    return Gaps(online, paper, dict(by_recipient))
+
+
+def unnamed_recipients(terms: Terms, link: links.Link) -> list[str]:
+    """Return the current recipients that the consent of one link does not name."""
+    online = link.consent.get("by") == "esia"
+    named = link.consent.get("recipients", ()) if online else terms.legal.paper_recipients
+    return [name for name in terms.recipients if name not in named]
+
+
+class GapMonitor:
+    """The overview's item about affected consents. It is cached because counting reads every active link."""
+
+    def __init__(self, terms: Terms) -> None:
+        self._terms, self._total, self._expires_at = terms, 0, 0.0
+
+    def attention(self, tx: Transaction) -> list[Attention]:
+        if time.monotonic() >= self._expires_at:
+            self._total = find_gaps(tx, self._terms).total
+            self._expires_at = time.monotonic() + GAP_CACHE_SECONDS
+        return [{"what": "consent", "code": UNNAMED_RECIPIENT, "count": self._total}] if self._total else []

@@ -1,0 +1,75 @@
+"""The service behind the citizen's pages, over an in-memory medmost and without the ЕСИА login."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+from medmost.config.settings import Keep, Legal
+from medmost.domain.record import Side
+from medmost.features.citizen.service import Linking
+from medmost.features.citizen.sessions import Visit
+from medmost.features.links.consent_terms import Terms
+from medmost.features.status.collect import status
+from medmost.systems.gosuslugi.login import EsiaAccount
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
+from medmost.systems.settings import FerzlSettings
+from support.memory.app import Town, mappings
+
+
+def default_terms(operator: str = "Стенд", **changes: Any) -> Terms:
+    kinds = tuple(mapping.kind for mapping in mappings().values())
+    return Terms(**{"kinds": kinds, "legal": Legal(operator=operator)} | changes)
+
+
+def citizen_pages(here: Town, operator: str = "Стенд", **changes: Any) -> Linking:
+    """Return the service. `changes` overrides attributes of its `Terms`."""
+    kinds = tuple(mapping.kind for mapping in here.context.mappings.values())
+    no_login: Any = None
+    return Linking(
+        here.engine,
+        no_login,
+        partial(status, here.engine),
+        console="http://127.0.0.1",
+        portal="",
+        terms=default_terms(operator, kinds=kinds, **changes),
+    )
+
+
+def session_of(here: Town, number: str, oid: str = "", *, verified: bool = True, **changes: Any) -> Visit:
+    """Return a session of the person on a policy in EMIAS. The account defaults to that of `Town.links`."""
+    policies = (
+        mappings()["policy"].read(Side.EMIAS, here.emias.doc("policy", ref))
+        for ref in here.emias.refs("policy")
+    )
+    fields = next(policy.fields for policy in policies if policy.fields["policy_number"] == number)
+    names = ("last_name", "first_name", "patronymic", "birth_date", "snils", "sex")
+    holder = EsiaPolicyHolder(
+        oid=oid or f"oid-{number}",
+        child=False,
+        policies=(Policy(number=number, verified=verified),),
+        **{name: fields[name] for name in names} | changes,
+    )
+    account = EsiaAccount(oid=holder.oid, trusted=True, holders=(holder,))
+    return Visit(state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account)
+
+
+def operator_app(here: Town, folder: Path) -> Any:
+    """Return the parts of an `App` that the operations on reports, pairs, links and erasure use."""
+    config = SimpleNamespace(
+        environment=SimpleNamespace(name="test"),
+        legal=Legal(operator="Стенд"),
+        keep=Keep(),
+        systems=SimpleNamespace(ferzl=FerzlSettings()),
+        folder=folder,
+    )
+    return SimpleNamespace(
+        context=here.context,
+        database=here.database,
+        engine=here.engine,
+        wakeup=here.engine.wakeup,
+        systems=here.systems,
+        config=config,
+    )

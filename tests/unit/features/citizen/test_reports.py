@@ -1,0 +1,260 @@
+"""Citizens' reports about their records, and the status that the history shows for each record."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.domain.errors import Fatal, Refused
+from medmost.domain.record import Side
+from medmost.features.citizen import presenters
+from medmost.features.citizen.history import Flowed
+from medmost.features.citizen.reports import MAX_REPORTS, WINDOW_SECONDS, decide_report, list_reports
+from medmost.features.citizen.schemas import DecideReport, ListReports
+from medmost.features.erasure.schemas import ErasePerson
+from medmost.features.erasure.service import erase_person
+from medmost.features.pairs.schemas import ReleasePair
+from medmost.features.pairs.service import release_pair
+from medmost.features.status.approvals import pending_attention_items
+from medmost.store import retention
+from medmost.store.channels.citizen_reports import Topic
+from support.documents import clinic as remd
+from support.fakes import fer_hub
+from support.fakes.remd import Register
+from support.memory.app import HandClock, Town, town
+from support.memory.citizen import citizen_pages, operator_app, session_of
+from support.memory.patients import (
+    ANNA,
+    BORIS,
+    document,
+    records,
+    register_patients,
+    result,
+    results,
+    visit,
+    visits,
+)
+
+G, E = Side.GOSUSLUGI, Side.EMIAS
+
+
+@dataclass
+class Scene:
+    """A citizen and an operator of one medmost."""
+
+    here: Town
+    folder: Path
+    number: str = ANNA
+
+    def __post_init__(self) -> None:
+        self.pages, self.app = citizen_pages(self.here), operator_app(self.here, self.folder)
+        self.anna = session_of(self.here, self.number)
+
+    async def shown(self) -> list[Flowed]:
+        return (await self.pages.story(self.anna, 0, "ru")).flowed
+
+    async def report(self, topic: Topic = Topic.NOT_MINE, text: str = "") -> int:
+        (record,) = await self.shown()
+        return await self.pages.report(self.anna, 0, record.id, topic, text)
+
+    async def decide(self, id_: int, *, confirmed: bool) -> None:
+        await decide_report(self.app, DecideReport(id_, confirmed, "Проверено", actor="olga"))
+        await self.here.settles()
+
+    async def rows(self, query: str) -> list[Any]:
+        return await self.here.database.read(lambda tx: list(tx.execute(query)))
+
+
+@pytest.fixture
+def clock() -> HandClock:
+    return HandClock()
+
+
+@pytest.fixture
+async def scene(tmp_path: Path, clock: HandClock) -> AsyncIterator[Scene]:
+    async with town(tmp_path, clock=clock, people=True) as here:
+        await register_patients(here)
+        yield Scene(here, tmp_path)
+
+
+async def add_result(scene: Scene) -> str:
+    ref = scene.here.emias.put("result", result(ANNA, "d-1", conclusion="Первое"))
+    await scene.here.settles()
+    return ref
+
+
+async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejected(scene: Scene) -> None:
+    here, ref = scene.here, await add_result(scene)
+    (record,) = await scene.shown()
+    id_ = await scene.report(text="Не сдавала")
+    assert await scene.pages.report(scene.anna, 0, record.id, Topic.NOT_MINE, "Не сдавала") == id_
+    here.emias.put("result", result(ANNA, "d-1", conclusion="Второе"), ref)
+    await here.settles()
+    await release_pair(scene.app, ReleasePair(pair=record.id))
+    assert await scene.shown() == []
+    assert (await scene.pages.export(scene.anna))["policies"][0]["records"] == []
+    assert [item.record for item in await scene.pages.reports(scene.anna)] == [None]
+    assert [fields["conclusion"] for fields in records(here, G, "result")] == ["Первое"]
+    assert await scene.rows("SELECT kind FROM event WHERE event = 'disputed'") == [("result",)]
+    assert [item["count"] for item in await here.database.read(pending_attention_items)] == [1]
+
+    await scene.decide(id_, confirmed=True)
+    assert (await scene.shown(), await here.database.read(pending_attention_items)) == ([], [])
+    with pytest.raises(Fatal, match="MM-REPORT-NONE"):
+        await scene.decide(id_, confirmed=True)
+
+    await scene.decide(id_, confirmed=False)
+    assert [item.state for item in await scene.shown()] == ["both"]
+    assert [fields["conclusion"] for fields in records(here, G, "result")] == ["Второе"]
+    (outcome,) = await scene.pages.reports(scene.anna)
+    assert (outcome.report.state, outcome.report.contents.reply) == ("rejected", "Проверено")
+    assert await scene.pages.reports(session_of(here, BORIS)) == []
+
+
+async def test_queued_record_is_never_sent_even_after_a_new_consent(scene: Scene) -> None:
+    here = scene.here
+    here.emias.put("result", result(ANNA, "d-1"))
+    await here.engine.poll_once()
+    assert [(item.state, item.sent_at) for item in await scene.shown()] == [("coming", None)]
+    await scene.report()
+    await here.settles()
+    await scene.pages.withdraw(scene.anna, 0)
+    await here.links(ANNA)
+    await here.settles()
+    assert (results(here, G), await scene.shown()) == ([], [])
+
+
+@pytest.mark.parametrize("correction", ["delete", "reassign"])
+async def test_clinics_correction_removes_the_copy_of_a_reported_record(
+    scene: Scene, correction: str
+) -> None:
+    here, ref = scene.here, await add_result(scene)
+    await scene.decide(await scene.report(), confirmed=True)
+    if correction == "delete":
+        here.emias.remove("result", ref)
+    else:
+        here.emias.put("result", result(BORIS, "d-1", conclusion="Первое"), ref)
+    await here.settles()
+    await here.settles()
+    assert results(here, G) == ([] if correction == "delete" else [("d-1", BORIS)])
+    assert "ambiguous" not in await here.states("result")
+
+
+async def test_changes_to_a_reported_visit_do_not_reach_the_clinic(scene: Scene) -> None:
+    here = scene.here
+    here.emias.put("visit", visit(E, ANNA, 10))
+    await here.settles()
+    await scene.report()
+    here.gosuslugi.remove("visit", *here.gosuslugi.refs("visit"))
+    await here.settles()
+    assert visits(here, E) == [(ANNA, 10, "booked")]
+
+
+async def test_error_report_creates_a_task_and_stops_nothing(scene: Scene) -> None:
+    await add_result(scene)
+    for text in ("", " \x00\u202e ", "я" * 1001):
+        with pytest.raises(Refused, match="MM-REPORT-TEXT"):
+            await scene.report(Topic.ERROR, text)
+    await scene.report(Topic.ERROR, "<b>Дата</b>\x00\x1b\u202e\r\nневерна")
+    (task,) = await list_reports(scene.app, ListReports())
+    assert task.text == "<b>Дата</b>\nневерна"
+    assert [item.state for item in await scene.shown()] == ["both"]
+    assert await scene.rows("SELECT 1 FROM event WHERE event = 'disputed'") == []
+    assert "неверна" not in str(await scene.rows("SELECT entry FROM journal"))
+    assert "неверна".encode() not in (await scene.rows("SELECT body FROM citizen_report"))[0][0]
+
+
+async def test_only_a_visible_record_can_be_reported(scene: Scene) -> None:
+    await add_result(scene)
+    story, boris = await scene.pages.story(scene.anna, 0, "ru"), session_of(scene.here, BORIS)
+    assert story.policy is not None
+    for session, pair, topic in (
+        (boris, story.flowed[0].id, Topic.NOT_MINE),
+        (boris, story.policy.id, Topic.ERROR),
+        (scene.anna, story.policy.id, Topic.NOT_MINE),
+    ):
+        with pytest.raises(Refused, match="MM-REPORT-RECORD"):
+            await scene.pages.report(session, 0, pair, topic, "Текст")
+    assert await scene.pages.report(scene.anna, 0, story.policy.id, Topic.ERROR, "Старый телефон")
+
+
+async def test_reports_are_rate_limited_per_account(scene: Scene, clock: HandClock) -> None:
+    await add_result(scene)
+    for number in range(MAX_REPORTS):
+        await scene.report(Topic.ERROR, f"Ошибка {number}")
+    with pytest.raises(Refused, match="MM-REPORT-LIMIT"):
+        await Scene(scene.here, scene.folder).report()
+    clock.at += WINDOW_SECONDS
+    assert await scene.report()
+
+
+async def test_reports_expire_unless_they_block_and_are_erased_with_the_patient(
+    scene: Scene, clock: HandClock
+) -> None:
+    await add_result(scene)
+    await scene.decide(await scene.report(Topic.ERROR, "Решено"), confirmed=True)
+    await scene.report(Topic.ERROR, "Открыто")
+    await scene.decide(await scene.report(text="Чужая"), confirmed=True)
+    (category,) = (item for item in retention.SIMPLE if item.table == "citizen_report")
+    await scene.here.database.write(lambda tx: retention.purge(tx, category, clock.at + 1))
+    assert [item.report.contents.text for item in await scene.pages.reports(scene.anna)] == [
+        "Чужая",
+        "Открыто",
+    ]
+    await erase_person(scene.app, ErasePerson(ANNA, actor="officer"))
+    assert await scene.rows("SELECT 1 FROM citizen_report") == []
+
+
+async def test_history_shows_the_time_sent_and_the_readable_fields(scene: Scene, clock: HandClock) -> None:
+    here, sent_at = scene.here, clock.at
+    await add_result(scene)
+    clock.at += 3600
+    fields = {"policy_number": ANNA, "infection": "Корь", "date": "2020-02-03"}
+    vaccination = document("vaccination", E, **fields)
+    here.emias.put("vaccination", vaccination | {"doseNumber": None})
+    await here.settles()
+    by_kind = {item.kind: item for item in await scene.shown()}
+    assert by_kind["result"].sent_at == sent_at
+    view = presenters.record_of(by_kind["vaccination"], "ru", {})
+    assert (view.state, view.when, view.what[:4], view.sent) == ("invalid", "03.02.2020", "Корь", "")
+    (copy,) = await scene.pages.copies(scene.anna)
+    policy, *_ = presenters.copy_of(copy, "en", scene.pages.mappings, {}).records
+    values = [line for _, lines in policy.fields for line in lines]
+    assert {ANNA, "Active", "Standard policy"} <= set(values)
+
+
+@pytest.mark.parametrize("reported_when", ["signature", "registry", "registered"])
+async def test_remd_gets_nothing_of_a_reported_record(tmp_path: Path, reported_when: str) -> None:
+    register = Register()
+    async with remd.clinic(tmp_path, remd=register.at(tmp_path)) as here:
+        register.calls(here)
+        scene = Scene(here, tmp_path, remd.ANNA)
+        here.emias.put("result", remd.record("result"))
+        await remd.deliver(here)
+        if reported_when != "signature":
+            await remd.sign_all(here, tmp_path)
+        if reported_when == "registered":
+            await register.work()
+            await remd.deliver(here)
+        (record,) = await scene.shown()
+        assert (record.state, record.sent_at is None) == (reported_when, reported_when == "signature")
+        heard = len(register.heard)
+        await scene.report()
+        await remd.sign_all(here, tmp_path)
+        await remd.deliver(here)
+        ((uid,),) = await scene.rows("SELECT uid FROM document")
+        assert (await register.file(uid), len(register.heard)) == (b"", heard)
+
+
+async def test_hub_cannot_cancel_a_reported_visit(tmp_path: Path) -> None:
+    async with fer_hub.booking_town(tmp_path) as (here, hub):
+        await here.links(fer_hub.ANNA)
+        await hub.knows(fer_hub.ANNA)
+        booked = await hub.book((await hub.free_times())[0])
+        await Scene(here, tmp_path, fer_hub.ANNA).report()
+        assert (await hub.cancel(booked.booking)).code != "SUCCESS"
+        assert [item["status"] for item in fer_hub.visits(here)] == ["BOOKED"]

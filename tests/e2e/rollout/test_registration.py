@@ -136,6 +136,7 @@ async def test_registration_is_resumable_and_idempotent(walk: Registration) -> N
         finding["code"]: finding["severity"] for finding in findings if finding["code"] != "MM-CHECK-SAMPLE"
     }
     assert severities.pop("MM-CHECK-SIGNER") == "warning"  # the signature is accepted, but is not GOST
+    assert severities.pop("MM-LINK-BASIS") == "warning"  # the legal basis is not part of the registration
     assert set(severities.values()) == {"ok"}, findings
 
 

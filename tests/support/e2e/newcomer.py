@@ -60,7 +60,7 @@ async def answers_file(systems: Systems, **more: str) -> Path:
     own = await representative(systems)
     lines = [f'{key} = "{value}"' for key, value in {"environment": "stand", **more}.items()]
     lines += ["[organization]", *(f'{key} = "{value}"' for key, value in ORGANIZATION.items())]
-    lines += ["[legal]", f'operator = "{OPERATOR}"', 'policy_basis = "пример основания"']
+    lines += ["[legal]", f'operator = "{OPERATOR}"']
     lines += ["[console]", f"port = {systems.console.rpartition(':')[2]}"]
     lines += ["[gosuslugi]", f'base_url = "{systems.urls["gosuslugi"]}"', 'client = "OUR_MIS"']
     lines += [f'login = "{own["login"]}"', f'password = "{own["password"]}"']

@@ -15,7 +15,7 @@ import pytest
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import WHOLE_RECORD, MergeResult, PlannedWrite, merge, update_baselines
 from medmost.domain.record import BOTH, Pair, Problem, Sent, Side, SideState, Wanted, packed
-from medmost.domain.states import Hold, Presence
+from medmost.domain.states import Hold
 from medmost.features.conflicts.service import _decide_presence
 from medmost.store.records.pairs import PairRow
 
@@ -533,7 +533,7 @@ def test_held_or_rejected_pair_is_not_merged(trouble: str) -> None:
 def test_disputed_pair_propagates_only_a_deletion_at_emias() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=here(BASE, BASE), emias=here({"f": "b"}, BASE), disputed=True)
     assert merge(pair, PLAIN) == MergeResult()
-    pair.emias = SideState(presence=Presence.GONE)
+    pair.emias = gone()
     assert {side: write.op for side, write in merge(pair, PLAIN).writes.items()} == {Side.GOSUSLUGI: "delete"}
     pair.gosuslugi, pair.emias = pair.emias, pair.gosuslugi
     assert merge(pair, PLAIN) == MergeResult()

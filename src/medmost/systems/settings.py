@@ -80,6 +80,8 @@ class RemdSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     # A command that receives the file on stdin and the doctor's СНИЛС as its last argument. It writes a
     # detached CMS signature to stdout, or exits with status 75 if the signature is not available yet.
     doctor_command: tuple[str, ...] = ()
+    # Whether the organization has confirmed the built-in administrative values in documents/assumed.xml.
+    defaults_confirmed: bool = False
 
 
 class FerSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

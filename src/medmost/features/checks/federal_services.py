@@ -28,6 +28,7 @@ async def check_services(app: App) -> list[CheckFinding]:
         *await _check_status_events(app),
         *await _check_remd(app),
         *await _check_editions(app),
+        *_check_document_defaults(app),
         *await _check_booking_services(app),
         *_check_gost_library(),
     ]
@@ -99,6 +100,31 @@ async def _check_editions(app: App) -> list[CheckFinding]:
         _finding("MM-CHECK-EDITION", warning["ru"], warning["en"], "warning", advice)
         for warning in await app.database.read(read)
     ]
+
+
+def _check_document_defaults(app: App) -> list[CheckFinding]:
+    """Warn if doctors would sign administrative values that the organization has not confirmed."""
+    settings, drafts = app.config.systems.gosuslugi.remd, app.drafts
+    numbers = (number for kind in document_kinds(app.context) for number in drafts.editions_of(kind))
+    if (
+        settings.defaults_confirmed
+        or settings.documents != "medmost"
+        or not any(drafts.editions[number].uses_builtin_defaults for number in numbers)
+    ):
+        return []
+    ru = (
+        "в документы подставляются неподтверждённые значения: первичное обращение, поликлиника как место "
+        "оказания помощи, амбулаторный случай, амбулаторная карта, оплата по ОМС, причина отмены «Другое»"
+    )
+    en = (
+        "documents contain unconfirmed defaults: a first visit, an outpatient clinic, an outpatient case, "
+        "an outpatient medical record, payment by OMS, and “other” as the cancellation reason"
+    )
+    advice = (
+        "если они верны, задайте gosuslugi.remd.defaults_confirmed = true; иначе — documents/assumed.xml",
+        "if they are correct, set gosuslugi.remd.defaults_confirmed; if not, edit documents/assumed.xml",
+    )
+    return [_finding("MM-CHECK-DEFAULTS", ru, en, "warning", advice)]
 
 
 async def _check_booking_services(app: App) -> list[CheckFinding]:

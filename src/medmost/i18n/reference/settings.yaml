@@ -436,6 +436,9 @@ systems.gosuslugi.remd.organizations:
 systems.gosuslugi.remd.documents:
   en: 'The source of documents: `medmost` creates them and collects signatures, or `emias` [provides signed documents](documents.md#signatures)'
   ru: 'Источник документов: `medmost` формирует их и собирает подписи, `emias` [передаёт уже подписанные](documents.md#подписи)'
+systems.gosuslugi.remd.defaults_confirmed:
+  en: Whether the organization has confirmed the administrative defaults in `assumed.xml`, such as a first visit and payment by OMS. Until then, `medmost check` warns
+  ru: Подтвердила ли организация значения по умолчанию из `assumed.xml`, например первичное обращение и оплату по ОМС. До подтверждения `medmost check` выдаёт предупреждение
 systems.gosuslugi.remd.doctor_command:
   en: The program, with arguments, that [signs for doctors](documents.md#signatures). If empty, signatures are uploaded manually
   ru: Программа с аргументами, которая [формирует подписи врачей](documents.md#подписи). Если не задана, подписи загружаются вручную

@@ -41,6 +41,15 @@ class Edition(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         """Whether the edition uses only built-in files, without local overrides."""
         return all(folder.is_relative_to(BUILTIN_EDITIONS_DIR) for folder in self.folders)
 
+    @property
+    def uses_builtin_defaults(self) -> bool:
+        """Whether a built-in template takes administrative values from the built-in `assumed.xml`."""
+        found = (
+            next((folder for folder in self.folders if (folder / name).is_file()), None)
+            for name in (TEMPLATE, "assumed.xml")
+        )
+        return all(folder is not None and folder.is_relative_to(BUILTIN_EDITIONS_DIR) for folder in found)
+
     def fits(self, kind: str, fields: Fields) -> bool:
         """Return whether this edition applies to a record."""
         return kind == self.kind and all(fields.get(name) == value for name, value in self.when.items())

@@ -1,5 +1,6 @@
 {# Administrative codes that the editions require, that cannot be marked as unknown, and that the built-in
-   mappings do not provide. Check them before the first document is signed. To change one, copy this file to
+   mappings do not provide. Check them before the first document is signed, and confirm them by setting
+   gosuslugi.remd.defaults_confirmed. To change one, copy this file to
    documents/ in the configuration and set a constant or a field of the record, such as record.visit_order. #}
 {% set visit_order = "1" %} {# 11.1007: a first visit (editions 174 and 110) #}
 {% set place = "1" %} {# 11.1008: an outpatient clinic (174 and 110) #}

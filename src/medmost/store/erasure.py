@@ -79,6 +79,7 @@ def erase(
     lock_exclusive(tx)
     patients = frozenset(patients)
     indexes = [*patients, *_holder_indexes(tx, cipher, patients)]
+    indexes += _document_indexes(tx, cipher, patients)
     add_erasure_markers(tx, cipher, indexes)
     _list_records(tx, cipher, patients)
     bulk_proposals.delete_free_text(tx, cipher, patients)
@@ -130,6 +131,18 @@ def holder_index(cipher: Cipher, policy: Fields) -> bytes | None:
     if person.snils is None or person.birth_date is None:
         return None
     return cipher.blind("snils", f"{person.snils} {person.birth_date}")
+
+
+def is_erased_document(cipher: Cipher, uid: str) -> bool:
+    """Return whether medmost submitted this document to РЭМД for a patient who has since been erased."""
+    return cipher.was_erased(cipher.blind("document", uid))
+
+
+def _document_indexes(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> list[bytes]:
+    query = "SELECT uid FROM document WHERE state IN ('sent', 'registered') AND pair IN (?…)"
+    return [
+        cipher.blind("document", uid) for (uid,) in query_in(tx, query, (), sorted(pairs_of(tx, patients)))
+    ]
 
 
 def _holder_indexes(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> set[bytes]:

@@ -61,10 +61,10 @@ class RegistryDifference(msgspec.Struct, frozen=True):
     """A document that is missing from a registry, or that is registered in our name but unknown to medmost.
 
     For a missing document, `ref` is the ID of the record in Gosuslugi. For an unknown document, it is the ID
-    that the registry uses.
+    that the registry uses. An erased document was submitted by medmost for a patient who was erased later.
     """
 
-    what: Literal["document_lost", "document_unknown"]
+    what: Literal["document_lost", "document_unknown", "document_erased"]
     ref: str
 
 

@@ -5,14 +5,22 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from msgspec import structs
 
 from medmost.domain.record import BOTH
+from medmost.features.documents.cda.parse import whose
+from medmost.features.erasure.schemas import ErasePerson
+from medmost.features.erasure.service import erase_person
 from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.audit.repair import plan, repair
 from medmost.features.runs.audit.schemas import AuditReport
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.fakes.remd import Register
 from support.memory.app import HandClock, Town
+from support.memory.citizen import operator_app
+from support.memory.visits import ANNA
+
+OTHER_UID = "3f2b6c1e-7777-4111-8222-000000000186"
 
 
 async def run_audit(here: Town) -> AuditReport:
@@ -63,13 +71,32 @@ async def test_document_not_sent_by_medmost_is_listed_as_foreign(tmp_path: Path)
         await sign_all(here, tmp_path)
         await register.work()
         (file,) = register.registered.values()
-        register.registered["3f2b6c1e-7777-4111-8222-000000000186"] = file
+        register.registered[OTHER_UID] = file
         report = await run_audit(here)
         assert [(finding.what, finding.refs["gosuslugi"]) for finding in report.foreign] == [
-            ("document_unknown", "3f2b6c1e-7777-4111-8222-000000000186")
+            ("document_unknown", OTHER_UID)
         ]
         counts = report.kinds["result"]
         assert (counts.document_unknown, counts.foreign, report.healthy) == (1, 1, True)
+
+
+async def test_document_of_an_erased_patient_is_not_attributed_to_another_program(tmp_path: Path) -> None:
+    register = Register()
+    remd = register.at(tmp_path)
+    async with clinic(tmp_path, remd=remd) as here:
+        register.calls(here)
+        here.emias.put("result", record("result"))
+        await deliver(here)
+        await sign_all(here, tmp_path)
+        await register.work()
+        (file,) = register.registered.values()
+        register.registered[OTHER_UID] = file
+        remd.settings = structs.replace(remd.settings, organizations={whose(file)[0]: "1.1"})
+        await erase_person(operator_app(here, tmp_path), ErasePerson(ANNA, actor="officer"))
+        report = await run_audit(here)
+        counts = report.kinds["result"]
+        assert (counts.document_erased, counts.document_unknown, report.healthy) == (1, 1, True)
+        assert [finding.refs["gosuslugi"] for finding in report.foreign] == [OTHER_UID]
 
 
 async def test_registry_without_search_reports_no_lost_documents(tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ from medmost.features.documents.cda.parse import whose
 from medmost.features.documents.remd.client import DAY, RemdClient, Search
 from medmost.store.channels import documents
 from medmost.store.database import Database
+from medmost.store.erasure import is_erased_document
 from medmost.store.records import links
 from medmost.sync.pairs.context import Context
 from medmost.systems.channels import RegistryDifference
@@ -71,7 +72,15 @@ class RegistryComparison:
         ]
         return [
             *(RegistryDifference("document_lost", ref) for ref in lost),
-            *(RegistryDifference("document_unknown", uid) for uid in sorted(remote_uids - known_uids)),
+            *(
+                RegistryDifference(
+                    "document_erased"
+                    if is_erased_document(self._context.cipher, uid)
+                    else "document_unknown",
+                    uid,
+                )
+                for uid in sorted(remote_uids - known_uids)
+            ),
         ]
 
     async def _load_registered(self, kind: str, since: float) -> dict[str, _Document]:

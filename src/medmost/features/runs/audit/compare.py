@@ -139,6 +139,8 @@ class _Audit:
             if finding.what == "document_unknown":  # the clinic's other software may have registered it
                 counts.enter(finding.what)
                 self.report.list_foreign(finding)
+            elif finding.what == "document_erased":  # not listed, because the ID would identify the patient
+                counts.enter(finding.what)
             else:
                 self.report.find(finding)
 

@@ -21,7 +21,7 @@ from medmost.systems.channels import ChannelRouter, RegistryChannel, RegistryDif
 from medmost.systems.contract import System
 
 G = Side.GOSUSLUGI
-PLANS = {"document_lost": f"{G} create", "document_unknown": "person"}
+PLANS = {"document_lost": f"{G} create", "document_unknown": "person", "document_erased": ""}
 """The repair plan for each type of finding. A lost document is submitted again."""
 
 

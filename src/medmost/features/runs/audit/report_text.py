@@ -82,6 +82,7 @@ _LABELS: Final[dict[str, tuple[str, str]]] = {
     "invalid": ("Не по сопоставлению", "Do not fit the mapping"),
     "orphan": ("Ссылаются на то, чего в системе нет", "Name what their system lacks"),
     "document_lost": ("РЭМД потерял документ", "Document lost by the register"),
+    "document_erased": ("Документы пациентов, чьи данные уничтожены", "Documents of erased patients"),
     "document_unknown": (
         "Документ в РЭМД от нашего имени, но не от medmost",
         "In the register in our name, not from medmost",

@@ -19,6 +19,7 @@ What = Literal[
     "orphan",
     "document_lost",
     "document_unknown",
+    "document_erased",
 ]
 """The type of a finding.
 
@@ -27,8 +28,9 @@ What = Literal[
 - `document_lost`: РЭМД no longer has a document that it registered for medmost.
 - `document_unknown`: РЭМД has a document under the same sender that medmost did not submit. It is listed as
   foreign.
+- `document_erased`: РЭМД has a document of a patient whom medmost has erased. It is only counted.
 """
-BESIDE_RECORDS: Final = frozenset(("orphan", "document_lost", "document_unknown"))
+BESIDE_RECORDS: Final = frozenset(("orphan", "document_lost", "document_unknown", "document_erased"))
 """The finding types that are excluded from the object total, because their objects have another category."""
 MISSING_AT: dict[Side, What] = {Side.GOSUSLUGI: "missing_at_gosuslugi", Side.EMIAS: "missing_at_emias"}
 MOST_LISTED = 10_000
@@ -71,6 +73,7 @@ class KindCounts(msgspec.Struct, kw_only=True):
     orphan: int = 0
     document_lost: int = 0
     document_unknown: int = 0
+    document_erased: int = 0
     foreign: int = 0
     former: int = 0  # records that another record replaced
     moving: int = 0  # changed between all rechecks, so the result is inconclusive

@@ -184,7 +184,14 @@ async def open_state(config: Config) -> Database:
     # Import lazily because SQLite installations do not need the PostgreSQL driver.
     from medmost.store.backends.postgresql import PostgresqlDatabase
 
-    return await PostgresqlDatabase(config.state.url, config.state.password or None).open()
+    database = await PostgresqlDatabase(config.state.url, config.state.password or None).open()
+    if config.state.compact:
+        try:
+            await database.use_compact_format()
+        except BaseException:
+            await database.close()
+            raise
+    return database
 
 
 def _effective_system_settings(

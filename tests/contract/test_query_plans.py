@@ -13,6 +13,7 @@ import pytest
 
 from medmost.app import App
 from medmost.dispatch import operate
+from medmost.features.keys import reindex, rotation
 from medmost.server.jobs import jobs
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.sync.engine import housekeeping
@@ -102,6 +103,17 @@ async def test_routine_work_scans_no_growing_table(large: Large) -> None:
     found["relinking"] = large.scans()
     report = [f"{work}: {query} -> {plan}" for work, scans in found.items() for query, plan in scans.items()]
     assert not report, "\n".join(report)
+
+
+async def test_key_rotation_scans_nothing_under_the_exclusive_lock(
+    large: Large, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(reindex, "BATCH_SIZE", 20)
+    cipher, database = large.town.context.cipher, large.town.database
+    author = rotation.RotationAuthor("officer", "main", time.time())
+    await database.write(lambda tx: rotation.start_rotation(tx, cipher, ["policy"], [cipher.outside], author))
+    assert 0 < await database.write(lambda tx: reindex.convert_next_batch(tx, cipher)) < 0.1
+    assert large.scans() == {}
 
 
 async def test_scans_are_detected_with_and_without_an_index(large: Large) -> None:

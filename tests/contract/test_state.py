@@ -152,7 +152,9 @@ async def test_pair_round_trips(state: Database) -> None:
 
 
 async def test_postgresql_stores_full_bodies_for_previous_release(state: Database) -> None:
-    """Only SQLite omits a baseline that equals the current values."""
+    """A baseline that equals the current values is omitted unless release 0.1.0 can open the database."""
+    if isinstance(state, PostgresqlDatabase):
+        state._writing.connection().execute("COMMENT ON TABLE alembic_version IS '0016'")
     saved = row(1, b"a")
     saved.pair.emias = SideState(ref="e1", version=1, presence="here", now={"f": "a"}, settled={"f": "a"})
     await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))

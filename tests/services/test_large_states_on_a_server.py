@@ -53,7 +53,7 @@ def copy_pairs(connection: psycopg.Connection, number: int) -> None:
     names = [row[0] for row in connection.execute("SELECT * FROM pair LIMIT 0").description or ()]
     random_bytes = "decode(md5(random()::text), 'hex')"
     overrides = {
-        "id": "id + number * 1000",
+        "id": "id + number * 1000000",
         "key_index": random_bytes,
         "patient_index": random_bytes,
         "g_ref": "number || g_ref",

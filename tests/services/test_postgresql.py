@@ -75,7 +75,7 @@ async def two(url: str) -> AsyncIterator[tuple[PostgresqlDatabase, PostgresqlDat
 
 
 def new_pair(tx: Transaction) -> int:
-    id_ = pairs.next_id(tx)
+    id_ = next(pairs.new_ids(tx))
     pairs.save(tx, CIPHER, [PairRow(Pair(id=id_, kind="policy"))])
     return id_
 
@@ -640,6 +640,8 @@ async def test_other_process_follows_a_key_rotation(
     master_keys = [ciphers[0].outside, new]
     await two[0].write(lambda tx: rotation.start_rotation(tx, ciphers[0], ["policy"], master_keys, by))
     await two[1].write(partial(write, cipher=ciphers[1], id_=2))
+    await both_find(3)
+    await rotation.convert_all_indexes(two[0], ciphers[0], lambda _: None, rests=lambda: False)
     await both_find(3)
     kid = ciphers[0].kid
     assert await rotation.seal_all_anew(two[0], ciphers[0], lambda *_: None, rests=lambda: False) == 1

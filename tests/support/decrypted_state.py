@@ -17,7 +17,7 @@ from medmost.domain.errors import Fatal
 from medmost.features.keys import reencrypt
 from medmost.store import erasure, key_ring, settings
 from medmost.store.controls import bulk_proposals
-from medmost.store.records import links, patients
+from medmost.store.records import compression, links, patients
 from support.leak_check import KnownPeople
 
 
@@ -33,12 +33,17 @@ def opened_bodies(path: Path, people: Path, master: bytes) -> bytes:
         if settings.setting(base, key_ring.KID) == key_ring.IN_RING:
             key_ring.refresh_keys(base, cipher)
         for table in reencrypt.TABLES:
+            if table.table == compression.TABLE:  # tests reuse the fictional names in the mappings' samples
+                continue
             columns = ", ".join((table.patient, *table.named_by, *table.bodies))
             for patient, *values in base.execute(f"SELECT {columns} FROM {table.table}"):  # noqa: S608
                 row = table.row(cipher, values[: len(table.named_by)])
                 for label, body in zip(table.bodies.values(), values[len(table.named_by) :], strict=True):
                     try:
-                        bodies.append(b"" if body is None else cipher.open(label, row, patient, body))
+                        opened = b"" if body is None else cipher.open(label, row, patient, body)
+                        bodies.append(
+                            compression.expand(base, cipher, opened) if table.table == "pair" else opened
+                        )
                     except Fatal as error:
                         if error.code != "MM-STATE-ERASED":
                             raise

@@ -55,12 +55,15 @@ class State(_Section, frozen=True, kw_only=True):
         password: The database user's password. It is not needed with a client certificate or a pgpass file.
         people: The patient key file, relative to the configuration directory. With SQLite, it is created
             automatically.
+        compact: Compress record bodies in a PostgreSQL database that release 0.1.0 or 0.2.0 created. Those
+            releases cannot open it afterwards. Other databases are always compressed.
     """
 
     key: bytes
     url: str = "sqlite:///state.db"
     password: str = ""
     people: str = "medmost.people"
+    compact: bool = False
     path: Path = Path("state.db")  # absolute path, derived from the URL
 
     @property

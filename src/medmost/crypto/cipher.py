@@ -6,7 +6,8 @@ key, and an extra byte after the key ID contains the generation of that key. The
 ``table|row|patient|kid`` binds a body to its row and patient, so it cannot be decrypted if it is moved.
 
 A blind index is an HMAC-SHA256 with a separate key for each purpose, truncated to 16 bytes. After the first
-key rotation, it is also encrypted as a single AES block (see `crypto.data_keys`).
+key rotation, it is also encrypted as a single AES block and followed by one more byte (see
+`crypto.data_keys`).
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.hmac import HMAC
 
-from medmost.crypto.data_keys import DataKeys
+from medmost.crypto.data_keys import DataKeys, IndexLayer
 from medmost.crypto.kdf import derive
 from medmost.crypto.master_key import LocalKey, MasterKey
 from medmost.crypto.patient_key_file import PatientKeyFile, patient_keys_error
@@ -38,6 +39,7 @@ FORMAT_DATA_KEY, FORMAT_PATIENT_KEY = b"\x01", b"\x02"
 """The format byte of a body that is encrypted with the data key only, or also with its patient's key."""
 LEGACY_UNBOUND_TABLES = frozenset(("conflict",))
 """Tables whose bodies are not bound to a patient if they are in the first format."""
+INDEX_BYTES = 16
 CACHE_SIZE = 8192
 """The size of the index and key caches. A record's indexes are needed at every step of its processing."""
 
@@ -45,16 +47,21 @@ CACHE_SIZE = 8192
 class _IndexLayer:
     """The reversible outer layer of a blind index: a single AES block."""
 
-    def __init__(self, root: bytes) -> None:
+    def __init__(self, layer: IndexLayer) -> None:
         # ECB is intentional. Equal values must produce equal indexes, and an index is exactly one block long.
-        self._cipher = BlockCipher(algorithms.AES(derive(root, "index layer")), modes.ECB())  # noqa: S305
+        self._cipher = None if layer.key is None else BlockCipher(algorithms.AES(layer.key), modes.ECB())  # noqa: S305
         self._contexts = threading.local()  # a cipher context is not thread-safe
+        self.suffix = layer.suffix
 
     def wrap(self, inner: bytes) -> bytes:
-        return self._context("on", self._cipher.encryptor).update(inner)
+        if self._cipher is None:
+            return inner
+        return self._context("on", self._cipher.encryptor).update(inner) + self.suffix
 
     def unwrap(self, index: bytes) -> bytes:
-        return self._context("off", self._cipher.decryptor).update(index)
+        if self._cipher is None:
+            return index
+        return self._context("off", self._cipher.decryptor).update(index[:INDEX_BYTES])
 
     def _context(self, name: str, factory: Callable[[], CipherContext]) -> CipherContext:
         context: CipherContext | None = getattr(self._contexts, name, None)
@@ -67,14 +74,16 @@ class _IndexLayer:
 class _Keys:
     """Data keys with their derived keys, cipher objects and caches."""
 
-    def __init__(self, keys: DataKeys, version: int) -> None:
+    def __init__(self, keys: DataKeys, version: int, converted_until: bytes = b"") -> None:
         self.data, self.version, self.kid = keys, version, keys.kid
+        self.converted_until = converted_until
         self.secrets = {self.kid: derive(keys.root, "body"), **keys.leaving}
         self.bodies = {kid: AESGCM(secret) for kid, secret in self.secrets.items()}
         self.body = self.bodies[self.kid]
         self.mark = HMAC(derive(keys.root, "origin"), SHA256())
         self.signature = derive(keys.root, "journal")
-        self.layer = None if keys.index_root is None else _IndexLayer(keys.root)
+        self.layer = _IndexLayer(keys.layer)
+        self._previous_layer = None if keys.previous_layer is None else _IndexLayer(keys.previous_layer)
         self.blind = lru_cache(CACHE_SIZE)(self._blind)
         self.steady = lru_cache(CACHE_SIZE)(self._stable_index)
         self._indexers: dict[str, HMAC] = {}
@@ -85,11 +94,15 @@ class _Keys:
         indexer = self._indexers.get(purpose)
         if indexer is None:
             indexer = self._indexers[purpose] = HMAC(self.data.index_key(purpose), SHA256())
-        inner = _digest(indexer, value)[:16]
-        return inner if self.layer is None else self.layer.wrap(inner)
+        inner = _digest(indexer, value)[:INDEX_BYTES]
+        if self._previous_layer and (previous := self._previous_layer.wrap(inner)) > self.converted_until:
+            return previous
+        return self.layer.wrap(inner)
 
     def _stable_index(self, index: bytes) -> bytes:
-        return index if self.layer is None else self.layer.unwrap(index)
+        if self._previous_layer and index[INDEX_BYTES:] != self.layer.suffix:
+            return self._previous_layer.unwrap(index)
+        return self.layer.unwrap(index)
 
     def _current_patient_key(self, patient_keys: PatientKeys, patient: bytes) -> tuple[bytes, AESGCM]:
         """Return the patient's current key generation and its cipher.
@@ -125,6 +138,7 @@ class Cipher:
         self.outside: MasterKey = LocalKey(master)
         self.people: PatientKeyFile | None = None  # None if this database has no per-patient keys
         self.erased: frozenset[str] = frozenset()  # erasure markers
+        self.last_unsealed: tuple[bytes, DataKeys] | None = None  # saves calls to the key service
         self.nonce = nonce
         self._keys = _Keys(DataKeys(master), 0)
 
@@ -172,9 +186,14 @@ class Cipher:
     def keys(self) -> DataKeys:
         return self._keys.data
 
-    def take(self, keys: DataKeys, version: int) -> None:
+    @property
+    def converted_until(self) -> bytes:
+        """During a rotation, the highest previous index that has been converted (`features.keys.reindex`)."""
+        return self._keys.converted_until
+
+    def take(self, keys: DataKeys, version: int, converted_until: bytes = b"") -> None:
         """Switch to these data keys."""
-        self._keys = _Keys(keys, version)
+        self._keys = _Keys(keys, version, converted_until)
 
     def with_keys(self, keys: DataKeys) -> Cipher:
         """Return a copy of this cipher that uses `keys`."""
@@ -284,10 +303,10 @@ class Cipher:
         """
         return self._keys.steady(index)
 
-    def moved(self, index: bytes, to: Cipher) -> bytes:
-        """Convert a blind index to the keys of `to`, another cipher for the same database."""
-        inner, layer = self._keys._stable_index(index), to._keys.layer  # bypass the cache during a full scan
-        return inner if layer is None else layer.wrap(inner)
+    def converted(self, index: bytes) -> bytes:
+        """Return a blind index with the current outer layer, whether or not it still has the previous one."""
+        keys = self._keys
+        return keys.layer.wrap(keys._stable_index(index))  # bypass the cache during a full scan
 
     # ---------------------------------------------------------------- origin IDs and signatures
     def mark(self, pair: int, incarnation: int) -> str:

@@ -28,6 +28,13 @@ class RetiredKeys(msgspec.Struct, frozen=True):
     until: float
 
 
+class IndexLayer(msgspec.Struct, frozen=True):
+    """The key of an outer index layer, or None before the first rotation, and the suffix of its indexes."""
+
+    key: bytes | None
+    suffix: bytes
+
+
 class DataKeys(msgspec.Struct, frozen=True):
     """The current root key, and the keys retained from previous roots.
 
@@ -41,6 +48,8 @@ class DataKeys(msgspec.Struct, frozen=True):
         index_root: The root of the inner-layer keys that are not in `index_keys`.
         index_keys: The inner-layer keys from before the first rotation, by purpose.
         leaving: Previous body keys by key ID, retained until all bodies have been re-encrypted.
+        index_suffix: A byte that is appended to each index, so that it differs from an unconverted index.
+        previous_layer: The outer layer that is being replaced, retained until the rotation ends.
     """
 
     root: bytes
@@ -48,6 +57,14 @@ class DataKeys(msgspec.Struct, frozen=True):
     index_keys: dict[str, bytes] = {}
     leaving: dict[bytes, bytes] = {}
     former: tuple[RetiredKeys, ...] = ()
+    index_suffix: bytes = b""
+    previous_layer: IndexLayer | None = None
+
+    @property
+    def layer(self) -> IndexLayer:
+        """The current outer index layer."""
+        key = None if self.index_root is None else derive(self.root, "index layer")
+        return IndexLayer(key, self.index_suffix)
 
     @property
     def kid(self) -> bytes:
@@ -76,4 +93,6 @@ def rotated_keys(keys: DataKeys, purposes: Iterable[str], last_pair: int, now: f
         else keys.index_keys,
         leaving={**keys.leaving, keys.kid: derive(keys.root, "body")},
         former=(*keys.former, previous),
+        index_suffix=b"\x02" if keys.index_suffix == b"\x01" else b"\x01",
+        previous_layer=keys.layer,
     )

@@ -28,6 +28,8 @@ Releases without key ring support treat it as the ID of a different key and refu
 """
 VERSION = "keys.version"
 """The setting that counts key rotations and erasures."""
+CONVERTED_UNTIL = "keys.converted_until"
+"""The setting that stores `Cipher.converted_until` in hexadecimal."""
 VERSION_QUERY = "SELECT COALESCE(MAX(CAST(value AS BIGINT)), 0) FROM setting WHERE name = 'keys.version'"
 """The primary key lookup that every unit of work runs. It returns 0 before the first rotation or erasure."""
 
@@ -115,14 +117,19 @@ def refresh_keys(tx: Transaction, cipher: Cipher) -> None:
         cipher.take(cipher.keys, version)  # this also evicts destroyed keys from the caches
         return
     row = tx.execute("SELECT body FROM key_ring WHERE outside = ?", (cipher.outside.name,)).fetchone()
+    boundary = tx.execute("SELECT value FROM setting WHERE name = ?", (CONVERTED_UNTIL,)).fetchone()
+    converted_until = bytes.fromhex(boundary[0]) if boundary else b""
     if row is not None:
-        cipher.take(_decrypt_keys(cipher.outside, row[0]), version)
+        unsealed = cipher.last_unsealed
+        if unsealed is None or unsealed[0] != row[0]:
+            unsealed = cipher.last_unsealed = row[0], _decrypt_keys(cipher.outside, row[0])
+        cipher.take(unsealed[1], version, converted_until)
         return
     # Another process has rotated the master key and removed the previous one. The data keys that this process
     # has already loaded remain valid if their ID is unchanged.
     if tx.execute("SELECT kid FROM key_ring").fetchone()[0] != cipher.kid:
         raise wrong_key_error()
-    cipher.take(cipher.keys, version)
+    cipher.take(cipher.keys, version, converted_until)
 
 
 class CipherKeys:

@@ -72,13 +72,39 @@ class SharedTransaction(Protocol):
 
     def alone(self) -> None: ...
 
+    def creates_by_key(self) -> bool: ...
+
+    def allows_old_releases(self) -> bool: ...
+
+    def exclude_old_releases(self) -> bool: ...
+
 
 def lock_exclusive(tx: Transaction) -> None:
     """Block all other writers until this transaction ends.
 
-    Call this before any write that depends on a row *not* existing, because a row lock cannot guarantee that.
-    Examples are creating a pair, a ref, a key or a link. If other writers are active, the backend restarts
-    the unit of work (see `store.backends.postgresql`).
+    Call this before a rare write that depends on rows *not* existing, because a row lock cannot guarantee
+    that. Examples are creating a link and moving a ref or a key to another pair. Everything that the
+    transaction has read remains valid: if another writer is active or has committed in the meantime, the
+    backend restarts the unit of work (see `store.backends.postgresql`).
     """
     if isinstance(tx, SharedTransaction):
         tx.alone()
+
+
+def creates_by_key(tx: Transaction) -> bool:
+    """Prepare for a create. Return False if this transaction is the only writer."""
+    return isinstance(tx, SharedTransaction) and tx.creates_by_key()
+
+
+def lock_keys(tx: Transaction, keys: Iterable[bytes]) -> bool:
+    """Lock blind indexes until this transaction ends. Return False if no lock was necessary.
+
+    Later statements see the commits of the transactions that held these locks before. Each lock is an
+    uncommitted row in a unique index, because PostgreSQL has too few advisory locks for several pages of
+    records.
+    """
+    if not isinstance(tx, SharedTransaction) or not (ordered := sorted(set(keys))) or not tx.creates_by_key():
+        return False
+    tx.executemany("INSERT INTO key_lock (key) VALUES (?)", [(key,) for key in ordered])
+    query_in(tx, "DELETE FROM key_lock WHERE key IN (?…)", (), ordered)
+    return True

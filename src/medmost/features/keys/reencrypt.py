@@ -6,7 +6,8 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 
 from medmost.crypto.cipher import Cipher
-from medmost.store.transaction import Transaction
+from medmost.store.sizes import sizes
+from medmost.store.transaction import SharedTransaction, Transaction
 
 PAGE: Final = 250
 
@@ -58,6 +59,7 @@ TABLES: Final = (
         patient="policy_index",
     ),
     EncryptedTable("bulk", "id", {"body": "bulk"}, ("act",)),
+    EncryptedTable("body_dictionary", "name", {"body": "body_dictionary"}, ("name",)),
     EncryptedTable("contact", "name", {"body": "contact"}, ("name",)),
     EncryptedTable("account", "name", {"second_factor": "account", "snils": "account"}, ("name",)),
     EncryptedTable("credential", "name", {"body": "credential"}, ("name",)),
@@ -65,7 +67,10 @@ TABLES: Final = (
 
 
 def count(tx: Transaction) -> int:
-    """Return the number of rows that may contain encrypted values."""
+    """Return the number of rows that may contain encrypted values. On PostgreSQL, it is an estimate."""
+    if isinstance(tx, SharedTransaction):
+        estimates = sizes(tx)
+        return sum(estimates[spec.table].rows for spec in TABLES)
     return sum(int(tx.execute(f"SELECT COUNT(*) FROM {spec.table}").fetchone()[0]) for spec in TABLES)  # noqa: S608  # identifiers are constants
 
 

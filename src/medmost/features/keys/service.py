@@ -53,18 +53,21 @@ async def _rotate(app: App, to: str | None, actor: str, progress: Progress) -> R
     else:
         new = await _next_key(app, to, file)
         master_keys = [new] if new is current else [current, new]
-        progress("indexes", 0, 1)
+        progress("indexes", 0, 100)
         await database.write(lambda tx: _install_keys(tx, app, master_keys, _journal_author(app, actor)))
-        progress("indexes", 1, 1)
         if file is not None:
             backup_path = file.replace()
             cipher.outside = new
     kid = await database.read(lambda _: cipher.kid)
+
+    def rests() -> bool:
+        return app.engine.running or database.shared  # other processes may be using a shared database
+
+    await rotation.convert_all_indexes(
+        database, cipher, lambda share: progress("indexes", int(share * 100), 100), rests=rests
+    )
     reencrypted = await rotation.seal_all_anew(
-        database,
-        cipher,
-        lambda done, total: progress("bodies", done, total),
-        rests=lambda: app.engine.running or database.shared,  # other processes may be using a shared database
+        database, cipher, lambda done, total: progress("bodies", done, total), rests=rests
     )
     final_keys = [new] if cipher.outside is new else [current, new]
     ended = await database.write(

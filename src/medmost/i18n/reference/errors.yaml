@@ -1309,6 +1309,13 @@ database:
       ru:
         - Смена ключа уже выполняется.
         - Дождитесь её завершения.
+    MM-KEY-UPGRADE:
+      en:
+        - A key rotation cannot start while a process of release 0.1.0 or 0.2.0 is connected to the database.
+        - Upgrade all processes, then run the command again.
+      ru:
+        - Смену ключа нельзя начать, пока к базе подключён процесс версии 0.1.0 или 0.2.0.
+        - Обновите все процессы и повторите команду.
     MM-KEY-AWAY:
       en:
         - The key service is not responding or is sealed.

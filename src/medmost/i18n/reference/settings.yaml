@@ -14,6 +14,9 @@ state.key:
 state.people:
   en: The patient key file, relative to the configuration directory. With SQLite, it is created automatically. With PostgreSQL, [you create it](security.md#erasing-a-patients-data)
   ru: Файл ключей пациентов (путь от каталога настроек). Для SQLite создаётся автоматически, для PostgreSQL — [вручную](security.md#уничтожение-данных-пациента)
+state.compact:
+  en: Compress record bodies in a PostgreSQL database that release 0.1.0 or 0.2.0 created. Set it after all processes have been upgraded, because those releases cannot open the database afterwards. Other databases are always compressed
+  ru: Сжимать содержимое записей в базе PostgreSQL, созданной версией 0.1.0 или 0.2.0. Включайте после обновления всех процессов, так как эти версии больше не смогут открыть базу. В остальных базах сжатие включено всегда
 queue.url:
   en: 'The [queue](brokers.md): `embedded:`, `amqp(s)://…` or `kafka(s)://…`. Can be a `file:` or `env:` reference'
   ru: '[Очередь](brokers.md): `embedded:`, `amqp(s)://…` или `kafka(s)://…`. Допускается ссылка `file:` или `env:`'

@@ -1,12 +1,15 @@
 """The PostgreSQL backend, which supports concurrent writes from any number of processes.
 
-Three mechanisms isolate concurrent units of work:
+Four mechanisms isolate concurrent units of work:
 
 * Rows that a unit of work changes are locked in ID order when they are read (`pairs.by_ids`). Claims skip
   rows that another transaction has locked (``SKIP LOCKED``).
-* Every write transaction holds the advisory lock `ROLL` in shared mode. Work that depends on the absence of a
-  row needs it in exclusive mode (`transaction.alone`). If the lock cannot be upgraded immediately, the
-  transaction restarts and waits for the exclusive lock first.
+* A create locks only its natural key (`transaction.lock_keys`). Its pair ID comes from a sequence, and the
+  primary key of `alias` protects its ref.
+* Every write transaction holds the advisory lock `ROLL` in shared mode. Rare work that depends on the absence
+  of other rows needs it in exclusive mode (`transaction.lock_exclusive`). If the lock cannot be upgraded
+  immediately, or another transaction has committed since this one started, the transaction restarts and waits
+  for the exclusive lock first.
 * The server rolls back any remaining conflict (a deadlock, serialization failure or unique violation), and
   the transaction is retried.
 
@@ -34,7 +37,7 @@ import structlog
 from psycopg import errors
 
 from medmost.store import rollback, settings
-from medmost.store.backends import postgresql_replication
+from medmost.store.backends import postgresql_releases, postgresql_replication
 from medmost.store.backends.postgresql_connection import (
     SILENT_SECONDS,
     Server,
@@ -69,6 +72,8 @@ STANDBY_TIMEOUT_SECONDS = 10.0
 """How long a withdrawal or erasure waits for asynchronous standbys."""
 COMPACT_SECONDS = 5.0
 """The interval at which a process that writes compacts the counts, so that reading them stays cheap."""
+_SNAPSHOT = "SELECT pg_current_snapshot()::text"
+"""The result changes whenever a transaction that has written something ends."""
 log = structlog.get_logger()
 _MET = (errors.SerializationFailure, errors.DeadlockDetected, errors.LockNotAvailable, errors.UniqueViolation)
 _chance = SystemRandom().random
@@ -110,6 +115,7 @@ class PostgresqlDatabase(Database):
         self._clock = ServerClock()
         self._position: rollback.Position | None = None  # of this process's last commit
         self._rolled_back = False
+        self._old_releases, self._next_release_check = postgresql_releases.OldReleases(allowed=True), 0.0
         self._uncompacted_since: float | None = None  # monotonic time of the first write since a compaction
 
     def use_password(self, password: str | None) -> None:
@@ -229,6 +235,7 @@ class PostgresqlDatabase(Database):
                 stale_keys = True
             except _MET as error:
                 conflicts += 1
+                alone = alone or isinstance(error, errors.UniqueViolation)  # a row was wrongly assumed absent
                 if isinstance(error, errors.UniqueViolation) and conflicts == SAME_KEY_TRIES:
                     raise
                 if conflicts == TRIES or (self._impatient and isinstance(error, errors.LockNotAvailable)):
@@ -256,9 +263,12 @@ class PostgresqlDatabase(Database):
         """
         connection = self._writing.connection()
         self._clock.look(connection)
+        old_releases = self._check_old_releases(connection)
 
         def take_roll() -> None:
-            if not alone and not _value(connection, "SELECT pg_try_advisory_xact_lock(%s)", ROLL):
+            locked = connection.execute("SELECT pg_try_advisory_xact_lock(%s)", (ROLL,))
+            snapshot = connection.execute(_SNAPSHOT).fetchone()
+            if locked.fetchone() != (True,) or snapshot != first_snapshot.fetchone():
                 raise _RetryExclusive
 
         lock = "pg_advisory_xact_lock" if alone else "pg_advisory_xact_lock_shared"
@@ -266,8 +276,10 @@ class PostgresqlDatabase(Database):
         try:
             with connection.pipeline() as pipeline:
                 connection.execute("BEGIN")
-                connection.execute(f"SELECT {lock}({ROLL})")
-                statements = Statements(connection, pipeline, take_roll)
+                first_snapshot = connection.execute(f"{_SNAPSHOT} FROM {lock}({ROLL})")
+                statements = Statements(
+                    connection, pipeline, take_roll, exclusive=alone, old_releases=old_releases
+                )
                 result = _by_keys(keys, statements, work)
                 tracked = statements.wrote and self.recovery_files is not None
                 fetch_position = rollback.query_position(statements, self.writer) if tracked else None
@@ -290,6 +302,18 @@ class PostgresqlDatabase(Database):
             self._uncompacted_since = self._uncompacted_since or time.monotonic()
             self._compact_counts(after_seconds=COMPACT_SECONDS)
         return result
+
+    def _check_old_releases(self, connection: psycopg.Connection) -> postgresql_releases.OldReleases:
+        if self._old_releases.allowed and time.monotonic() >= self._next_release_check:
+            self._old_releases = postgresql_releases.check(connection)
+            self._next_release_check = time.monotonic() + postgresql_releases.RECHECK_SECONDS
+        return self._old_releases
+
+    async def use_compact_format(self) -> None:
+        """Write the compact format from now on, unless a process of an old release is still connected."""
+        if not await self.write(postgresql_releases.exclude):
+            log.warning("state.compact is not applied yet: a process of an earlier release is connected")
+        self._next_release_check = 0.0
 
     def _compact_counts(self, after_seconds: float = 0.0) -> None:
         """Compact the counts if a write is at least this old. Commands run without any housekeeping."""

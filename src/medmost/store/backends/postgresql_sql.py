@@ -11,12 +11,15 @@ from functools import lru_cache
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
+from medmost.store.backends import postgresql_releases
 from medmost.store.backends.postgresql_arrays import packed
+from medmost.store.backends.postgresql_releases import OldReleases
 from medmost.store.transaction import Rows
 
 if TYPE_CHECKING:
     import psycopg
 
+_NO_OLD_RELEASES = OldReleases()
 _HINT = re.compile(r"/\*\+(.*?)\*/", re.DOTALL)
 _ROWID = re.compile(r"\browid\b")
 
@@ -62,7 +65,9 @@ def _gathered(values: Sequence[Any], groups: tuple[tuple[int, int], ...]) -> lis
 
 
 _MANY = re.compile(r"INSERT INTO (\w+) \(([^)]+)\) VALUES \([?,\s]+\)(.*)", re.DOTALL)
-IN_SETS = frozenset(("pair", "delivery", "alias", "books", "journal_pair", "journal_way", "known_snils"))
+IN_SETS = frozenset(
+    ("pair", "delivery", "alias", "books", "journal_pair", "journal_way", "known_snils", "key_lock")
+)
 """Tables that support bulk inserts. A batch must not contain the same row twice."""
 AT_ONCE = 250
 """The number of rows per statement. The server writes one batch while the next is being encoded."""
@@ -82,7 +87,8 @@ def in_one_go(query: str) -> tuple[str, tuple[str, ...]] | None:
     names = [name.strip() for name in match[2].split(",")]
     arrays = ", ".join(["%b"] * len(names))
     text = f"INSERT INTO {match[1]} ({match[2]}) SELECT * FROM unnest({arrays}){match[3]}"  # noqa: S608  # trusted SQL
-    return text, tuple(array_types(match[1], names))
+    # `key_lock` exists only on PostgreSQL, so it is not among the shared table definitions.
+    return text, ("bytea",) if match[1] == "key_lock" else tuple(array_types(match[1], names))
 
 
 LONG = 100
@@ -130,8 +136,17 @@ class Statements:
         connection: psycopg.Connection,
         pipeline: psycopg.Pipeline,
         alone: Callable[[], None] | None = None,
+        *,
+        exclusive: bool = False,
+        old_releases: OldReleases = _NO_OLD_RELEASES,
     ) -> None:
-        """Wrap a connection. `alone` acquires the exclusive write lock, and is None if read-only."""
+        """Wrap a connection.
+
+        Args:
+            alone: Acquires the exclusive write lock. None if the transaction is read-only.
+            exclusive: The transaction already holds that lock.
+        """
+        self._exclusive, self._old_releases = exclusive, old_releases
         self._connection, self._pipeline, self._alone = connection, pipeline, alone
         self._writing = alone is not None
         self._wrote = False
@@ -183,5 +198,17 @@ class Statements:
             self._mark = None if row is None else row[0]
 
     def alone(self) -> None:
-        if self._alone is not None:
+        if self._alone is not None and not self._exclusive:
             self._alone()
+            self._exclusive = True
+
+    def creates_by_key(self) -> bool:
+        if self._old_releases.connected:  # their creates assume that no other create runs concurrently
+            self.alone()
+        return not self._exclusive
+
+    def allows_old_releases(self) -> bool:
+        return self._old_releases.allowed
+
+    def exclude_old_releases(self) -> bool:
+        return postgresql_releases.exclude(self)

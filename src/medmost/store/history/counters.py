@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from zlib import crc32
 
 from medmost.store.transaction import Transaction
 
 
-def add_counts(tx: Transaction, counts: Iterable[tuple[str, str, str, int]]) -> None:
-    """Increment the counters by the (system, kind, account, count) tuples in `counts`."""
+def add_counts(tx: Transaction, counts: Iterable[tuple[str, str, str, int]], writer: str = "main") -> None:
+    """Increment the counters by the (system, kind, account, count) tuples in `counts`.
+
+    Each writer has its own rows, so that concurrent transactions do not wait for each other.
+    """
+    shard = 0 if writer == "main" else crc32(writer.encode()) >> 1
     tx.executemany(
         "INSERT INTO books (system, kind, account, shard, count) VALUES (?,?,?,?,?) "
         "ON CONFLICT (system, kind, account, shard) DO UPDATE SET count = books.count + excluded.count",
         # A fixed order prevents deadlocks on a backend with row locks.
-        [(*key, 0, count) for *key, count in sorted(counts)],
+        [(*key, shard, count) for *key, count in sorted(counts)],
     )
 
 

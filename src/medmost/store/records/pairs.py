@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence, Set
-from functools import cache
-from itertools import chain
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from functools import cache, partial
+from itertools import chain, count
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
@@ -17,13 +17,19 @@ from medmost.domain.record import BOTH, Pair, SideState, Wanted
 from medmost.domain.states import Hold, PairState, Presence
 from medmost.store import settings
 from medmost.store.filters import NO_FILTER, RecordFilter
-from medmost.store.records import counts, patients
+from medmost.store.records import compression, counts, patients
+from medmost.store.records.compression import Dictionary
 from medmost.store.transaction import Deferred, SharedTransaction, Transaction, lock_exclusive, query_in
 
 TABLE = "pair"
 READ_BATCH_SIZE = 250
 """Number of rows to read per query."""
 ID_FLOOR = "pair_id_floor"
+MAX_IDS_PER_QUERY = 1024
+_HIGHEST_ID = (
+    "SELECT COALESCE(MAX(id), 0) FROM (SELECT MAX(id) AS id FROM pair "
+    "UNION ALL SELECT CAST(value AS BIGINT) FROM setting WHERE name = ?) AS used"
+)
 OPEN = tuple(state for state in PairState if state != PairState.CLOSED)
 UNREAD_LINKS = "SELECT id, policy_index, state, suspension FROM link WHERE unread = 1 ORDER BY id LIMIT 1000"
 """The next batch of links whose patients may have unread records."""
@@ -51,6 +57,9 @@ class Decisions(msgspec.Struct):
 
 
 _NO_DECISIONS = Decisions()
+Dictionaries = Mapping[str, tuple[Dictionary, Dictionary]]
+"""The compression dictionaries for the Gosuslugi and EMIAS bodies, by kind."""
+_UNCOMPRESSED: Dictionaries = MappingProxyType({})
 
 
 class Stored(NamedTuple):
@@ -114,7 +123,7 @@ _SAVE = f"{_INSERT} ON CONFLICT (id) DO UPDATE SET {', '.join(_SET)}"
 _BY_IDS_LOCKED = "id IN (?…) /*+ ORDER BY id FOR UPDATE */"
 
 
-def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> PairRow:
+def _decrypt_row(tx: Transaction, row: tuple[Any, ...], cipher: Cipher) -> PairRow:
     (
         id_,
         kind,
@@ -135,7 +144,7 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> PairRow:
     owner = patient if isinstance(patient, bytes) else None
 
     def decrypt(column: str, blob: bytes) -> bytes:
-        return cipher.open(f"{TABLE}.{column}", id_, owner, blob)
+        return compression.expand(tx, cipher, cipher.open(f"{TABLE}.{column}", id_, owner, blob))
 
     stored = Stored(
         owner,
@@ -220,7 +229,7 @@ def _query_full_rows(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> Def
         loaded, prefetched = {}, first_rows
         for batch in (*later, ()):
             rows, prefetched = list(prefetched), query_in(tx, query, (), batch)
-            loaded.update({row[0]: _decrypt_row(row, cipher) for row in rows})
+            loaded.update({row[0]: _decrypt_row(tx, row, cipher) for row in rows})
         return loaded
 
     return read
@@ -327,10 +336,29 @@ def still_open(tx: Transaction, id_: int) -> int | None:
 
 
 def next_id(tx: Transaction) -> int:
-    """Return a pair ID that this database has never used. Origin IDs in remote records contain pair IDs."""
+    """Block all other writers, and return an ID above all those that this database has ever used."""
     lock_exclusive(tx)
-    highest = tx.execute("SELECT COALESCE(MAX(id), 0) FROM pair").fetchone()[0]
-    return max(int(highest), int(settings.setting(tx, ID_FLOOR) or 0)) + 1
+    return int(tx.execute(_HIGHEST_ID, (ID_FLOOR,)).fetchone()[0]) + 1
+
+
+def new_ids(tx: Transaction) -> Iterator[int]:
+    """Yield IDs for new pairs. An ID is never reused, because origin IDs in remote records contain it."""
+    if not isinstance(tx, SharedTransaction):
+        yield from count(next_id(tx))
+    size = 1
+    while True:
+        highest = tx.execute(_HIGHEST_ID, (ID_FLOOR,))
+        rows = tx.execute("SELECT nextval('pair_id') FROM generate_series(1, ?)", (size,))
+        ids = sorted(row[0] for row in rows)
+        if ids[0] <= highest.fetchone()[0]:  # an import or a process of an earlier release has added pairs
+            _advance_sequence(tx)
+            continue
+        yield from ids
+        size = min(size * 32, MAX_IDS_PER_QUERY)
+
+
+def _advance_sequence(tx: Transaction) -> None:
+    tx.execute("SELECT setval('pair_id', GREATEST(last_value, ?)) FROM pair_id", (next_id(tx) - 1,))
 
 
 def reserve_ids(tx: Transaction, upto: int) -> None:
@@ -345,10 +373,16 @@ def start_epoch(tx: Transaction, now: float) -> None:
     The lower bound is derived from the clock and allows about a million IDs per second since 1970.
     """
     reserve_ids(tx, max(next_id(tx), int(now * 2**20)))
+    if isinstance(tx, SharedTransaction):
+        _advance_sequence(tx)
 
 
 def save(
-    tx: Transaction, cipher: Cipher, rows: Iterable[PairRow], given_up: Iterable[int] | None = None
+    tx: Transaction,
+    cipher: Cipher,
+    rows: Iterable[PairRow],
+    given_up: Iterable[int] | None = None,
+    dictionaries: Dictionaries = _UNCOMPRESSED,
 ) -> None:
     """Encrypt and write rows, in ID order for page locality.
 
@@ -357,22 +391,35 @@ def save(
 
     Args:
         given_up: The IDs of the pairs whose key has changed or is no longer live, or None if unknown.
+        dictionaries: The compression dictionaries of the rows' kinds.
     """
     ordered = sorted(rows, key=lambda row: row.pair.id)
     rekeyed = sorted(given_up) if given_up is not None else [row.pair.id for row in ordered]
     if rekeyed and len(ordered) > 1:
         tx.executemany("UPDATE pair SET key_live = 0 WHERE id = ?", [(id_,) for id_ in rekeyed])
-    if isinstance(tx, SharedTransaction):
-        tx.executemany(_SAVE, (_encrypt_row(row, cipher, whole=True) for row in ordered))
+    shared = isinstance(tx, SharedTransaction)
+    whole = isinstance(tx, SharedTransaction) and tx.allows_old_releases()
+    if dictionaries and not whole:
+        compression.store(tx, cipher, chain.from_iterable(dictionaries.values()))
+    encrypt = partial(
+        _encrypt_row, cipher=cipher, dictionaries=_UNCOMPRESSED if whole else dictionaries, whole=whole
+    )
+    if shared:
+        tx.executemany(_SAVE, map(encrypt, ordered))
     else:
-        _save_sqlite(tx, cipher, ordered, set(rekeyed))
+        _save_sqlite(tx, encrypt, ordered, set(rekeyed))
     new_snils = [(row, added) for row in ordered if (added := patients.reported_snils(row.pair) - row.snils)]
     patients.index_snils(tx, cipher, {row.pair.id: added for row, added in new_snils})
     for row, added in new_snils:
         row.snils |= added
 
 
-def _save_sqlite(tx: Transaction, cipher: Cipher, rows: Sequence[PairRow], rekeyed: Set[int]) -> None:
+def _save_sqlite(
+    tx: Transaction,
+    encrypt: Callable[[PairRow], tuple[object, ...]],
+    rows: Sequence[PairRow],
+    rekeyed: Set[int],
+) -> None:
     """Write rows to SQLite without an upsert, which would rewrite every index entry even if unchanged.
 
     `rekeyed` contains the IDs of the pairs whose keys were just released.
@@ -380,7 +427,7 @@ def _save_sqlite(tx: Transaction, cipher: Cipher, rows: Sequence[PairRow], rekey
     count_deltas: Counter[tuple[str, object]] = Counter()
     by_statement: dict[str, list[tuple[object, ...]]] = {}
     for row in rows:
-        before, values = row.stored, _encrypt_row(row, cipher)
+        before, values = row.stored, encrypt(row)
         count_deltas[row.pair.kind, row.state] += 1
         if before is not None:
             count_deltas[row.pair.kind, before.indexed[_STATE_POSITION]] -= 1
@@ -419,23 +466,30 @@ def _update_statement(changed: tuple[str, ...]) -> str:
     return f"UPDATE pair SET {', '.join(assignments)} WHERE id = {placeholders['id']}"  # noqa: S608  # interpolates only constants
 
 
-def _encrypt_row(row: PairRow, cipher: Cipher, *, whole: bool = False) -> tuple[object, ...]:
+def _encrypt_row(row: PairRow, cipher: Cipher, dictionaries: Dictionaries, whole: bool) -> tuple[object, ...]:
     """Return the column values for a row and update `row.stored`. An unchanged body is returned as None.
 
-    If `whole` is true, the bodies are not compacted, so that 0.1.0 processes that share the database can read
-    them.
+    If `whole` is true, the bodies are not compacted, so that earlier releases that share the database can
+    read them.
     """
     pair, patient, g, e = row.pair, row.patient_index, row.pair.gosuslugi, row.pair.emias
     is_new = row.stored is None
     previous = row.stored if row.stored is not None and row.stored.patient == patient else None
     state = _ENUM_VALUES[row.state]
     indexed = row.key_index, int(row.key_live), patient, state, row.expires_at
-    current = row.stored = Stored(patient, _pack_side(g, whole=whole), _pack_side(e, whole=whole), indexed)
+    current = row.stored = Stored(patient, pack_side(g, whole=whole), pack_side(e, whole=whole), indexed)
 
-    def encrypt(column: str, body: bytes, previous_body: bytes | None = None) -> bytes | None:
+    g_dictionary, e_dictionary = dictionaries.get(pair.kind, (None, None))
+
+    def encrypt(
+        column: str, body: bytes, previous_body: bytes | None = None, dictionary: Dictionary | None = None
+    ) -> bytes | None:
         if body == previous_body or (is_new and not body):
             return None
-        return cipher.seal(f"{TABLE}.{column}", pair.id, patient, body or _PACKED_BLANK)
+        body = body or _PACKED_BLANK
+        return cipher.seal(
+            f"{TABLE}.{column}", pair.id, patient, dictionary.compress(body) if dictionary else body
+        )
 
     decisions = Decisions(
         pair.unsure,
@@ -466,19 +520,19 @@ def _encrypt_row(row: PairRow, cipher: Cipher, *, whole: bool = False) -> tuple[
         g.version,
         _ENUM_VALUES[g.presence],
         row.seen.get(_GOSUSLUGI),
-        encrypt("g", current.gosuslugi, previous and previous.gosuslugi),
+        encrypt("g", current.gosuslugi, previous and previous.gosuslugi, g_dictionary),
         e.ref,
         e.version,
         _ENUM_VALUES[e.presence],
         row.seen.get(_EMIAS),
-        encrypt("e", current.emias, previous and previous.emias),
+        encrypt("e", current.emias, previous and previous.emias, e_dictionary),
         None if has_no_decisions else encrypt("decisions", _pack(decisions)),
         g.modified_ms,
         e.modified_ms,
     )
 
 
-def _pack_side(state: SideState, *, whole: bool) -> bytes:
+def pack_side(state: SideState, *, whole: bool = False) -> bytes:
     """Serialize the state of a side. Return empty bytes if the side has never been seen.
 
     Unless `whole` is true, `settled` is omitted if it equals `now`.
@@ -495,7 +549,7 @@ def _pack_side(state: SideState, *, whole: bool) -> bytes:
 
 
 def _unpack_side(body: bytes) -> SideState:
-    """Deserialize the output of `_pack_side`."""
+    """Deserialize the output of `pack_side`."""
     if not body:
         return SideState()
     state = _decode_side(body)

@@ -12,7 +12,7 @@ from typing import Literal
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Pair
 from medmost.store.rows import put
-from medmost.store.transaction import Deferred, Transaction, lock_exclusive, query_in
+from medmost.store.transaction import Deferred, Transaction, lock_exclusive, lock_keys, query_in
 
 IS_POLICY = "kind || '' = 'policy'"
 """Kind condition for queries that look up pairs by patient.
@@ -181,6 +181,7 @@ def index_snils(tx: Transaction, cipher: Cipher, snils_by_pair: Mapping[int, fro
         (_snils_index(cipher, snils), pair) for pair, numbers in snils_by_pair.items() for snils in numbers
     ]
     if rows:
+        lock_keys(tx, (index for index, _ in rows))  # so that `find_similar` sees concurrent new policies
         query = "INSERT INTO known_snils (snils_index, pair) VALUES (?,?) ON CONFLICT DO NOTHING"
         tx.executemany(query, sorted(rows))
 

@@ -8,7 +8,14 @@ from typing import NamedTuple
 import orjson
 
 from medmost.domain.record import ListedVersions
-from medmost.store.transaction import Deferred, SharedTransaction, Transaction, lock_exclusive, query_in
+from medmost.store.transaction import (
+    Deferred,
+    SharedTransaction,
+    Transaction,
+    creates_by_key,
+    lock_exclusive,
+    query_in,
+)
 
 RefLocation = tuple[int | None, int | None]
 """The ID of a record's pair, and the version of its tombstone if the record is unknown."""
@@ -123,16 +130,21 @@ def backfill_modified(tx: Transaction, pair: int, side: str, modified_ms: int | 
     tx.execute(query, (modified_ms, pair))
 
 
-def save(tx: Transaction, rows: Sequence[tuple[str, str, str, int | None, int | None]]) -> None:
-    """Insert or update (kind, side, ref, pair, gone_version) rows."""
-    if rows:
+def save(
+    tx: Transaction, rows: Sequence[tuple[str, str, str, int | None, int | None]], *, new: bool = False
+) -> None:
+    """Insert or update (kind, side, ref, pair, gone_version) rows.
+
+    If the refs are expected to be `new`, other writers are not blocked. If one of them exists after all, the
+    backend restarts the unit of work with the exclusive lock.
+    """
+    insert = "INSERT INTO alias (kind, side, ref, pair, gone_version) VALUES (?,?,?,?,?)"
+    if new and creates_by_key(tx):
+        tx.executemany(insert, sorted(rows))  # a fixed order prevents deadlocks
+    elif rows:
         lock_exclusive(tx)
-    tx.executemany(
-        "INSERT INTO alias (kind, side, ref, pair, gone_version) VALUES (?,?,?,?,?) ON CONFLICT "
-        "(kind, side, ref) "
-        "DO UPDATE SET pair = excluded.pair, gone_version = excluded.gone_version",
-        rows,
-    )
+        update = "DO UPDATE SET pair = excluded.pair, gone_version = excluded.gone_version"
+        tx.executemany(f"{insert} ON CONFLICT (kind, side, ref) {update}", rows)
 
 
 def delete_side(tx: Transaction, kind: str, side: str) -> None:

@@ -37,6 +37,8 @@ document = Table(
     Column("doctor_index", LargeBinary),  # blind index of the signing doctor
     Index("document_uid", "uid", unique=True),
     Index("document_pair", "pair"),
+    Index("document_patient", "patient_index"),
+    Index("document_any_doctor", "doctor_index"),
     Index("document_state", "state"),
     Index("document_changed", "state", "changed_at"),
     Index("document_doctor", "state", "doctor_index"),

@@ -92,6 +92,13 @@ pair = Table(
     ),
 )
 
+body_dictionary = Table(
+    "body_dictionary",  # see store.records.compression
+    metadata,
+    Column("name", String, primary_key=True),  # a prefix of the dictionary's SHA-256 hash, in hexadecimal
+    Column("body", LargeBinary, nullable=False),  # encrypted; built from a mapping's sample
+)
+
 alias = Table(
     "alias",
     metadata,
@@ -208,6 +215,7 @@ conflict = Table(
     Index("conflict_state", "state", "kind"),
     Index("conflict_pair", "pair"),
     Index("conflict_ended", "decided_at", **where("state != 'open'")),
+    Index("conflict_patient", "patient_index"),
     # A covering index for filtering and counting lists, because the bodies are large.
     Index("conflict_field", "state", "kind", "field", "id", "pair", "opened_at"),
 )

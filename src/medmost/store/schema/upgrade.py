@@ -31,6 +31,12 @@ RELEASES = {"0016": "0.1.0", "0034": "0.2.0"}
 """The version of each release by its schema revision."""
 UPGRADED_FROM = "upgraded_from"
 """The setting with the release that the database was first upgraded from. Some defaults depend on it."""
+_MIN_REVISION_QUERY = "SELECT obj_description('alembic_version'::regclass)"
+COMPACT_MIN_REVISION = "0035"
+"""The minimum revision of a database that may contain the formats which release 0.2.0 cannot read.
+
+A new database starts with it. See `store.backends.postgresql_releases`.
+"""
 
 
 def upgrade(path: Path, *, keep_copy: bool = True) -> None:
@@ -135,7 +141,7 @@ def _target_revision(connection: psycopg.Connection, current: str) -> str:
 
 def _min_revision(connection: psycopg.Connection) -> str:
     """Return the revision of the oldest release that can use the current schema."""
-    row = connection.execute("SELECT obj_description('alembic_version'::regclass)").fetchone()
+    row = connection.execute(_MIN_REVISION_QUERY).fetchone()
     return str(row[0]) if row and row[0] else "9999"
 
 
@@ -207,6 +213,9 @@ def _migrate(
     try:
         with engine.connect() as connection:
             config.attributes["connection"] = connection
+            previous_minimum = COMPACT_MIN_REVISION
+            if server is not None and current is not None:
+                previous_minimum = connection.exec_driver_sql(_MIN_REVISION_QUERY).scalar() or ""
             command.upgrade(config, target)
             if current in RELEASES:
                 record = "INSERT INTO setting (name, value) VALUES (:name, :value) ON CONFLICT DO NOTHING"
@@ -215,6 +224,7 @@ def _migrate(
                 min_revision = max(
                     [
                         INITIAL_MIN_REVISION,
+                        previous_minimum,
                         *(number for number, contracts in _versions() if contracts and number <= target),
                     ]
                 )

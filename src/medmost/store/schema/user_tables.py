@@ -55,6 +55,7 @@ citizen_report = Table(
     Column("account_index", LargeBinary, nullable=False),  # the author, who may be a representative
     Column("body", LargeBinary, nullable=False),  # encrypted: the citizen's text and the operator's reply
     Index("citizen_report_pair", "pair"),
+    Index("citizen_report_patient", "patient_index"),
     Index("citizen_report_state", "state", "id"),
     Index("citizen_report_account", "account_index"),
 )

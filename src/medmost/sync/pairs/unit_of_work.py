@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from itertools import chain
 
 from medmost.domain.record import Pair, Side
 from medmost.domain.stages import Stage, bucket_of
@@ -19,13 +20,14 @@ from medmost.store.history import counters, events, journal
 from medmost.store.records import conflicts, deliveries, pairs, patients, refs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, lock_exclusive, lock_keys
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.availability import index_offers
 from medmost.sync.pairs.clinics import REVIEW_STATES, index_clinics
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.dictionaries import dictionaries_of
 from medmost.sync.pairs.policy_identity import POLICY, PolicySnapshot, snapshot
-from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.pairs.working_set import UNKNOWN_REF, WorkingSet
 
 
 class UnitOfWork(WorkingSet):
@@ -57,15 +59,13 @@ class UnitOfWork(WorkingSet):
         self._voided_conflicts: set[tuple[int, str]] = set()
         self._counters: Counter[tuple[str, str, str]] = Counter()
         self._events: set[tuple[str, str, str, str]] = set()
-        self._next_id: int | None = None
+        self._new_ids = pairs.new_ids(tx)
+        self._replaces_alias = False
 
     # ------------------------------------------------------------ modifications
     def new_pair(self, kind: str) -> PairRow:
         """Create an empty pair with the next available ID."""
-        if self._next_id is None:
-            self._next_id = pairs.next_id(self.tx)
-        row = PairRow(Pair(id=self._next_id, kind=kind))
-        self._next_id += 1
+        row = PairRow(Pair(id=next(self._new_ids), kind=kind))
         self.rows[row.pair.id] = row
         self.dirty.add(row.pair.id)
         return row
@@ -75,6 +75,10 @@ class UnitOfWork(WorkingSet):
     ) -> None:
         """Associate a record's ref with a pair, or with the version of its tombstone."""
         key = (kind, side.value, ref)
+        if key not in self._new_aliases and (stored := self._aliases.get(key, UNKNOWN_REF)) != UNKNOWN_REF:
+            if stored == (pair, gone_version):
+                return
+            self._replaces_alias = True
         self._aliases[key] = self._new_aliases[key] = (pair, gone_version)
 
     def index_key(self, row: PairRow, key: bytes | None, live: bool) -> None:
@@ -195,8 +199,10 @@ class UnitOfWork(WorkingSet):
             row.read_by = "" if rereading is None else rereading.version
             # Derive the version from the clock so that it stays unique after a restore from backup.
             row.row_version = max(row.row_version + 1, int(self.now * 1e6))
+        self._lock_new_keys(changed)
         if self._new_aliases:
-            refs.save(tx, [(*key, *value) for key, value in self._new_aliases.items()])
+            aliases = [(*key, *value) for key, value in self._new_aliases.items()]
+            refs.save(tx, aliases, new=not self._replaces_alias)
         if self._previous_keys:
             refs.add_previous_keys(tx, self._previous_keys)
         if self._previous_policy_numbers:
@@ -209,7 +215,9 @@ class UnitOfWork(WorkingSet):
                 conflict.patient = self.rows[conflict.pair].patient_index
             conflicts.record(tx, cipher, found, self.now)
         if self._counters:
-            counters.add_counts(tx, [(*key, number) for key, number in self._counters.items()])
+            counters.add_counts(
+                tx, [(*key, number) for key, number in self._counters.items()], self.context.writer
+            )
         for event in sorted(self._events):
             events.add_event(tx, self.now, *event)
             if event[0] == "quarantined" and self.act in ("claim", "answer"):  # caused by an outbound write
@@ -237,6 +245,10 @@ class UnitOfWork(WorkingSet):
                 for id_, loaded_key in self._loaded_keys.items()
                 if loaded_key[1] and loaded_key != current_keys[id_]
             ],
+            {
+                kind: dictionaries_of(self.context.mappings[kind])
+                for kind in {row.pair.kind for row in changed}
+            },
         )
         self.context.behind.keep(changed)
         self._review_links(changed)
@@ -244,6 +256,27 @@ class UnitOfWork(WorkingSet):
             from medmost.sync.pairs.reused_numbers import hold_late_arrivals  # it imports this module
 
             hold_late_arrivals(self, new_records)
+
+    def _lock_new_keys(self, changed: Iterable[PairRow]) -> None:
+        """Lock the natural keys that pairs receive, and restart if another process has just used one of them.
+
+        A pair that was committed after the lookup is not in the working set, so a record may have missed its
+        counterpart (rule: one-pair-per-record).
+        """
+        new_keys: dict[str, list[bytes]] = {}
+        for row in changed:
+            if row.key_index is not None and (row.stored is None or row.key_index != row.stored.indexed[0]):
+                new_keys.setdefault(row.pair.kind, []).append(row.key_index)
+        if not new_keys or not lock_keys(self.tx, chain.from_iterable(new_keys.values())):
+            return
+        owners = [pairs.query_by_keys(self.tx, kind, keys) for kind, keys in new_keys.items()]
+        previous = {kind: refs.query_previous_keys(self.tx, kind, keys) for kind, keys in new_keys.items()}
+        if any(id_ not in self.rows for query in owners for ids in query().values() for id_ in ids) or any(
+            self._previous_key_owners.get((kind, key)) != id_
+            for kind, query in previous.items()
+            for key, id_ in query().items()
+        ):
+            lock_exclusive(self.tx)
 
     def _review_links(self, changed: Iterable[PairRow]) -> None:
         """Review the links of policies that changed their identity (rule: link-follows-person)."""

@@ -109,6 +109,7 @@ async def change_keys(here: Town) -> float:
         lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.outside], by)
     )
     kid = await here.database.read(lambda _: cipher.kid)
+    await rotation.convert_all_indexes(here.database, cipher, lambda _: None, rests=lambda: False)
     await rotation.seal_all_anew(here.database, cipher, lambda *_: None, rests=lambda: False)
     assert await here.database.write(lambda tx: rotation.end(tx, cipher, kid, [cipher.outside], by))
     return by.at

@@ -6,6 +6,7 @@ import asyncio
 import base64
 import shutil
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -20,7 +21,7 @@ from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
 from medmost.features.documents.signing_queue import document_uid
-from medmost.features.keys import reencrypt, rotation
+from medmost.features.keys import reencrypt, reindex, rotation
 from medmost.features.keys.key_file import KeyFile
 from medmost.features.state.restore import restore_state
 from medmost.store import key_ring
@@ -265,10 +266,9 @@ async def test_rotation_survives_a_kill_at_every_step(tmp_path: Path) -> None:
 
 
 def test_rotation_covers_every_encrypted_column_and_index() -> None:
-    """A new encrypted column or blind index must be listed in `reencrypt` or `rotation`."""
+    """A new encrypted column or blind index must be listed in `reencrypt` or `reindex`."""
     covered = {(table.table, column) for table in reencrypt.TABLES for column in table.bodies}
-    covered |= {(table, column) for table, columns in rotation.BY_ID for column in columns}
-    covered |= {(table, column) for table, column, _ in rotation.BY_INDEX}
+    covered |= {(table, column) for table, columns in reindex.COLUMNS.items() for column in columns}
     binary = {
         (table.name, column.name)
         for table in metadata.tables.values()
@@ -376,6 +376,35 @@ async def test_records_synchronize_during_rotation(tmp_path: Path, monkeypatch: 
             lambda tx: old_key_leftovers(tx, Cipher(MASTER), here.context.cipher)
         )
         assert leftovers == []
+
+
+async def test_indexes_are_converted_in_batches_and_stay_usable(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Between any two batches, lookups give the same results."""
+    monkeypatch.setattr(reindex, "BATCH_SIZE", 1)
+    systems = await populate(tmp_path)
+    async with town(tmp_path, systems=systems) as here:
+        cipher, by = here.context.cipher, rotation.RotationAuthor("officer", "main", here.context.clock.now())
+        doctor = cipher.steady(cipher.blind("doctor", "11223344595"))
+        for _ in range(2):  # the first rotation adds the outer layer, and the second replaces it
+            before, batches = await here.database.read(lambda tx: snapshot(tx, cipher)), 0
+            await here.database.write(
+                lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.outside], by)
+            )
+            kid = await here.database.read(lambda _: cipher.kid)
+            assert not await here.database.write(
+                partial(rotation.end, cipher=cipher, kid=kid, outside=[], by=by)
+            )
+            while await here.database.write(lambda tx: reindex.convert_next_batch(tx, cipher)) < 1:
+                batches += 1
+                assert await here.database.read(lambda tx: snapshot(tx, cipher)) == before
+            assert batches > 10
+            await rotation.seal_all_anew(here.database, cipher, lambda *_: None, rests=lambda: False)
+            end = partial(rotation.end, cipher=cipher, kid=kid, outside=[cipher.outside], by=by)
+            assert await here.database.write(end)
+            assert await here.database.read(lambda tx: snapshot(tx, cipher)) == before
+        assert cipher.steady(cipher.blind("doctor", "11223344595")) == doctor
 
 
 async def test_rotation_yields_to_other_work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

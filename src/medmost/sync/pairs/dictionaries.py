@@ -1,0 +1,24 @@
+"""Build the compression dictionaries of a kind from its mapping (see `store.records.compression`)."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+
+from medmost.domain.record import Side, SideState
+from medmost.domain.states import Presence
+from medmost.mapping.compiler import KindMapping
+from medmost.store.records.compression import Dictionary
+from medmost.store.records.pairs import pack_side
+
+
+@lru_cache(64)
+def dictionaries_of(mapping: KindMapping) -> tuple[Dictionary, Dictionary]:
+    """Return the dictionaries for Gosuslugi and EMIAS. Each is the body that the sample record would have."""
+    return _dictionary(mapping, Side.GOSUSLUGI), _dictionary(mapping, Side.EMIAS)
+
+
+def _dictionary(mapping: KindMapping, side: Side) -> Dictionary:
+    fields = {rule.name: rule.example for rule in mapping.rule.fields}
+    state = SideState(presence=Presence.HERE, version=1, now=fields, settled=fields)
+    state.doc = mapping.rule.sample.shown(side) if mapping.rule.sample is not None else None
+    return Dictionary(pack_side(state))

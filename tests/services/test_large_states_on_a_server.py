@@ -72,8 +72,8 @@ def copy_pairs(connection: psycopg.Connection, number: int) -> None:
 
 def stop_vacuuming(connection: psycopg.Connection) -> None:
     """Disable autovacuum, because the server can find vacuumed rows without reading or counting them."""
-    tables = connection.execute("SELECT relname FROM pg_stat_user_tables").fetchall()
-    for (name,) in tables:
+    tables = connection.execute("SELECT relname FROM pg_stat_user_tables WHERE relname != 'journal'")
+    for (name,) in tables.fetchall():
         connection.execute(f'ALTER TABLE "{name}" SET (autovacuum_enabled = off)')
 
 

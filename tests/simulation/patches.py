@@ -98,13 +98,13 @@ MISTAKES: tuple[Mistake, ...] = (
             "    del work.deliveries[row.pair.id, delivery.side]\n"
             "    work._dirty_deliveries.add((row.pair.id, delivery.side))\n    return\n"),
     Mistake("deliver", "silence is success", "sync/outbound/results.py",
-            "    if not error.arrived and not request.again:\n        row.pair.side(request.side).sent = None\n",
+            "    if not error.arrived and not request.again:\n        state = row.pair.side(request.side)\n",
             "    state, other = row.pair.side(request.side), row.pair.side(request.side.other)\n"
             "    if error.arrived and request.op == \"put\" and state.sent is not None:\n"
             "        state.settled = {**(state.settled or {}), **state.sent.fields}\n"
             "        other.settled = {**(other.settled or {}), **state.sent.source}\n"
             "        state.sent = None\n"
-            "    if not error.arrived and not request.again:\n        row.pair.side(request.side).sent = None\n"),
+            "    if not error.arrived and not request.again:\n        state = row.pair.side(request.side)\n"),
     Mistake("deliver", "an answer lands in a list that was taken", "sync/outbound/deliver.py",
             "            outcome = await send(\n"
             "                request, self.system, self._classify_match, self.context.clock.now, self._schema_check\n"

@@ -170,7 +170,10 @@ def postgresql_scans(url: str, statements: Iterable[Statement]) -> dict[str, str
             for node in _nodes(explained[0]["Plan"]):
                 removed = sum(value for name, value in node.items() if name.startswith("Rows Removed"))
                 rows = (node["Actual Rows"] + removed) * node["Actual Loops"]
-                if node.get("Relation Name") in growing and rows > MAX_ROWS_READ:
+                table = re.sub(
+                    r"_(before_.*|default|\d.*)", "", node.get("Relation Name", "")
+                )  # of a partition
+                if table in growing and rows > MAX_ROWS_READ:
                     scans[query] = f"{rows} rows: {node['Node Type']} {node.get('Index Name', '')}"
     return scans
 

@@ -38,9 +38,11 @@ def sizes(tx: Transaction) -> dict[str, Size]:
         }
     else:
         query = (
-            "SELECT relname, CAST(GREATEST(reltuples, 0) AS BIGINT), "
-            "pg_total_relation_size(oid) FROM pg_class "
-            "WHERE relkind = 'r' AND relnamespace = CAST(current_schema() AS regnamespace)"
+            "SELECT whole.relname, CAST(SUM(GREATEST(part.reltuples, 0)) AS BIGINT), "
+            "CAST(COALESCE(SUM(pg_total_relation_size(part.oid)), 0) AS BIGINT) FROM pg_class AS part "
+            "JOIN pg_class AS whole ON whole.oid = COALESCE(pg_partition_root(part.oid), part.oid) "
+            "WHERE part.relkind = 'r' AND part.relnamespace = CAST(current_schema() AS regnamespace) "
+            "GROUP BY 1"
         )
         table_sizes = {name: Size(rows, size) for name, rows, size in tx.execute(query) if name in tables}
     return dict(sorted(table_sizes.items(), key=lambda item: (-item[1].bytes, item[0])))

@@ -105,6 +105,11 @@ class Anchoring:
             return error
         return self._stamp_error
 
+    async def sign(self, statement: str) -> Checkpoint:
+        """Return a checkpoint without a timestamp. Raise `KeyUnavailable` if the key cannot be used."""
+        public_key, signature = await asyncio.to_thread(_sign, self._key, statement.encode())
+        return Checkpoint(statement=statement, key=key_fingerprint(public_key), signature=signature)
+
     async def create_checkpoint(
         self, on_snapshot: Callable[[Transaction], None] = lambda _: None, *, always_stamp: bool = False
     ) -> NewCheckpoint:

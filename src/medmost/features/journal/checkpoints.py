@@ -17,6 +17,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.crypto.signing_key import PublicKey, as_pem
 from medmost.store.history import journal
 from medmost.store.history.journal_chain import ConfirmedHead
+from medmost.store.history.months import Month
 from medmost.store.rows import insert_once, select_rows
 from medmost.store.transaction import Transaction
 
@@ -26,19 +27,26 @@ Entry = tuple[int, str]
 """The sequence number and hexadecimal hash of a journal entry."""
 
 
-class Statement(msgspec.Struct, frozen=True, kw_only=True):
+class Statement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The signed content of a checkpoint.
 
     Attributes:
         heads: The last entry of each writer.
         deleted: The last entry of each writer that was deleted after its retention period.
         keep_days: The retention period.
+        month: The month (YYYY-MM), if the statement describes an archive. `heads` then contains the last
+            entries of that month, and `deleted` the last entries before it.
     """
 
     at: float
     heads: dict[str, Entry]
     deleted: dict[str, Entry]
     keep_days: int
+    month: str = ""
+
+    def text(self) -> str:
+        """Return the canonical JSON that is signed."""
+        return rfc8785.dumps(msgspec.to_builtins(self)).decode()
 
     def confirmed(self) -> Iterable[ConfirmedHead]:
         for writer, (seq, digest) in self.heads.items():
@@ -91,7 +99,18 @@ def current_statement(tx: Transaction, cipher: Cipher, now: float, keep_days: in
         deleted=_with_hex_digests(deleted),
         keep_days=keep_days,
     )
-    return rfc8785.dumps(msgspec.to_builtins(statement)).decode()
+    return statement.text()
+
+
+def month_statement(tx: Transaction, cipher: Cipher, now: float, keep_days: int, month: Month) -> Statement:
+    """Return a statement of the entries of one month that are still in the database."""
+    return Statement(
+        at=round(now, 3),
+        heads=_with_hex_digests(journal.last_before(tx, cipher, month.next().start)),
+        deleted=_with_hex_digests(journal.last_before(tx, cipher, month.start)),
+        keep_days=keep_days,
+        month=str(month),
+    )
 
 
 def _with_hex_digests(entries: dict[str, tuple[int, bytes]]) -> dict[str, Entry]:
@@ -105,6 +124,11 @@ def add(tx: Transaction, checkpoint: Checkpoint) -> None:
 def created_after(tx: Transaction, since: float) -> list[Checkpoint]:
     """Return the checkpoints created after the time `since`, oldest first."""
     return select_rows(tx, Checkpoint, "signed_checkpoint", "WHERE at > ? ORDER BY at", (since,))
+
+
+def created_in(tx: Transaction, month: Month) -> list[Checkpoint]:
+    bounds = month.start, month.next().start
+    return select_rows(tx, Checkpoint, "signed_checkpoint", "WHERE at >= ? AND at < ? ORDER BY at", bounds)
 
 
 def last_times(tx: Transaction) -> tuple[float, float]:

@@ -92,12 +92,20 @@ def export(
             "--to", help="сохранить весь журнал с контрольными точками в файл для независимой проверки"
         ),
     ] = None,
+    month: Annotated[
+        str,
+        typer.Option(
+            "--month", metavar="YYYY-MM", help="вместе с --to: сохранить архив за один месяц (по UTC)"
+        ),
+    ] = "",
     json: Json = False,
 ) -> None:
     """Выгрузить журнал аудита в формате JSON Lines, начиная с новых событий.
 
     Ключи и значения записей пациентов в журнал не попадают.
     """
+    if month and to is None:
+        raise exit_for_error(Fatal("MM-CLI-EXPORT", "Для --month нужен --to", "--month requires --to"))
     if to is not None:
         if act or who or way:
             ru, en = (
@@ -105,7 +113,7 @@ def export(
                 "--to exports the entire journal and cannot be filtered",
             )
             raise exit_for_error(Fatal("MM-CLI-EXPORT", ru, en))
-        ask(config, WriteJournal(file=str(to.resolve())), json, show_file)
+        ask(config, WriteJournal(file=str(to.resolve()), month=month), json, show_file)
     code, result = perform(config, Export(what="journal", act=act, actor=who, way=way, by=actor()))
     for row in result["rows"]:
         entry = dict(zip(result["columns"], row, strict=True))

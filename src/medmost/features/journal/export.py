@@ -3,12 +3,16 @@
 Each line is either an entry, ``HASH {JSON}``, or a checkpoint, ``checkpoint {JSON}``. An entry's hash is the
 SHA-256 of its writer's previous hash followed by the exact JSON text. For the first entry, the previous hash
 is 32 zero bytes.
+
+An archive has the same format, but contains one month. It can be verified by itself, or together with the
+adjacent months, an export and external checkpoints, also after the database has deleted its entries.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -19,6 +23,7 @@ from medmost.crypto.signing_key import PublicKey, is_signed
 from medmost.features.journal.checkpoints import (
     CHECKPOINT_PREFIX,
     Checkpoint,
+    Entry,
     Statement,
     key_fingerprint,
     read_line,
@@ -33,6 +38,7 @@ DAY: Final = 86400.0
 HASH_DIGITS: Final = 64
 MAX_TIMESTAMP_DELAY_SECONDS: Final = 3600.0
 """The maximum delay in seconds between a checkpoint and its timestamp."""
+_NO_CHECKPOINT: Final = Fault("нет ни одной верной контрольной точки", "no valid checkpoint was found")
 
 
 class VerificationResult(msgspec.Struct, kw_only=True):
@@ -65,9 +71,20 @@ class JournalFile:
         self._temp_path = path.with_name(path.name + ".new")
 
     def write_entries(self, tx: Transaction) -> None:
+        self._write(journal.entries(tx))
+
+    def write_month(self, tx: Transaction, statement: Statement) -> None:
+        """Write exactly the entries that the statement of a month describes."""
+        self._write(
+            entry
+            for writer, (last, _) in statement.heads.items()
+            for entry in journal.entries_between(tx, writer, statement.deleted.get(writer, (0, ""))[0], last)
+        )
+
+    def _write(self, entries: Iterable[tuple[str, int, str, bytes]]) -> None:
         descriptor = os.open(self._temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         with os.fdopen(descriptor, "wb") as file:
-            for _, _, entry, digest in journal.entries(tx):
+            for _, _, entry, digest in entries:
                 file.write(b"%s %s\n" % (digest.hex().encode(), entry.encode()))
                 self.entries += 1
 
@@ -83,7 +100,7 @@ class _VerifiedCheckpoint(NamedTuple):
     checkpoint: Checkpoint
     statement: Statement
     exported: bool
-    """Whether the checkpoint comes from a file that also contains entries."""
+    """Whether the checkpoint comes from a file that also contains entries, other than an archive."""
 
 
 def verify_files(
@@ -99,19 +116,22 @@ def verify_files(
         digests: Checkpoint digests from notifications. Each one must match a checkpoint in the files.
     """
     faults: list[Fault] = []
-    signed = _signed_checkpoints(paths, keys, faults)
-    exported = [item for item in signed if item.exported] or signed
+    archives = {path: month for path in paths if (month := _archived_month(path))}
+    signed = _signed_checkpoints(paths, keys, faults, archives)
+    archived = _verify_archives(archives, [item.statement for item in signed], faults) if archives else 0
+    regular = [item for item in signed if not item.statement.month]
+    exported = [item for item in regular if item.exported] or ([] if archives else regular)
     last = exported[-1].statement if exported else None
-    if last is None:
-        ru, en = "нет ни одной верной контрольной точки", "no valid checkpoint was found"
-        faults.append(Fault(ru, en))
+    if last is None and not archives:
+        faults.append(_NO_CHECKPOINT)
     deleted = {} if last is None else last.deleted
-    chain_starts = {writer: (seq, bytes.fromhex(digest)) for writer, (seq, digest) in deleted.items()}
-    check = ChainCheck(chain_starts, (head for item in signed for head in item.statement.confirmed()))
+    heads = [head for item in signed for head in item.statement.confirmed()] if exported else []
+    check = ChainCheck(_as_chain_starts(deleted), heads)
     for path in paths:
-        _verify_entries(path, check, faults)
-    faults += check.finish(all_confirmed=last is not None)
-    faults += _find_early_deletions([item.statement for item in signed])
+        if path not in archives:
+            _verify_entries(path, check, faults)
+    faults += check.finish(all_confirmed=last is not None or bool(archives))
+    faults += _find_early_deletions([item.statement for item in regular])
     known_digests = {item.checkpoint.digest() for item in signed}
     for digest in digests:
         if digest.strip() not in known_digests:
@@ -119,7 +139,7 @@ def verify_files(
             faults.append(Fault(ru, en))
     stamp_times, unchecked = _check_stamps(signed, authority, faults)
     return VerificationResult(
-        entries=check.entries,
+        entries=check.entries + archived,
         until=None if last is None else last.at,
         deleted=sum(seq for seq, _ in deleted.values()),
         keep_days=None if last is None else last.keep_days,
@@ -131,13 +151,45 @@ def verify_files(
     )
 
 
+def _as_chain_starts(entries: dict[str, Entry]) -> dict[str, tuple[int, bytes]]:
+    return {writer: (seq, bytes.fromhex(digest)) for writer, (seq, digest) in entries.items()}
+
+
+def _archived_month(path: Path) -> str:
+    """Return the month that a file claims to contain, or an empty string if it is not an archive."""
+    month = ""
+    for _, line in _lines(path):
+        if line.startswith(CHECKPOINT_PREFIX):
+            with suppress(ValueError):  # reported by `_signed_checkpoints`
+                month = read_line(line).read().month or month
+    return month
+
+
+def _verify_archives(archives: dict[Path, str], signed: Sequence[Statement], faults: list[Fault]) -> int:
+    """Verify archives as one continuous part of the journal, and return the number of their entries."""
+    months = sorted((statement for statement in signed if statement.month), key=lambda item: item.month)
+    if {statement.month for statement in months} != set(archives.values()):
+        faults.append(_NO_CHECKPOINT)
+        return 0
+    ends = months[-1].heads
+    confirmed = (head for statement in signed for head in statement.confirmed())
+    check = ChainCheck(
+        _as_chain_starts(months[0].deleted),
+        (head for head in confirmed if head.seq <= ends.get(head.writer, (0, ""))[0]),
+    )
+    for path in sorted(archives, key=archives.__getitem__):
+        _verify_entries(path, check, faults)
+    faults += check.finish(all_confirmed=True)
+    return check.entries
+
+
 def _lines(path: Path) -> Iterator[tuple[int, bytes]]:
     with path.open("rb") as file:
         yield from enumerate(file, 1)
 
 
 def _signed_checkpoints(
-    paths: Sequence[Path], keys: Sequence[PublicKey], faults: list[Fault]
+    paths: Sequence[Path], keys: Sequence[PublicKey], faults: list[Fault], archives: Container[Path]
 ) -> list[_VerifiedCheckpoint]:
     """Return the checkpoints that are signed by one of `keys`, oldest first. Add errors to `faults`."""
     verified: dict[tuple[str, bytes], _VerifiedCheckpoint] = {}
@@ -164,8 +216,9 @@ def _signed_checkpoints(
                 faults.append(Fault(ru, en))
             else:
                 identity = (checkpoint.statement, checkpoint.stamp)
-                if exported or identity not in verified:
-                    verified[identity] = _VerifiedCheckpoint(checkpoint, statement, exported)
+                in_export = exported and path not in archives
+                if in_export or identity not in verified:
+                    verified[identity] = _VerifiedCheckpoint(checkpoint, statement, in_export)
     for name, times in times_by_unknown_key.items():
         first, last = format_utc_time(min(times)), format_utc_time(max(times))
         faults.append(

@@ -52,10 +52,11 @@ class ExportedJournal(Struct):
 class WriteJournal(WriteOperation[ExportedJournal]):
     """Export the journal and its signed checkpoints to a file that third parties can verify.
 
-    `file` must be an absolute path.
+    `file` must be an absolute path. If `month` (YYYY-MM, in UTC) is given, only that month is archived.
     """
 
     file: str
+    month: str = ""
 
 
 @operation("journal.key", Right.JOURNAL)

@@ -29,6 +29,7 @@ from medmost.features.journal.schemas import (
 from medmost.files.access import reason
 from medmost.store.history import journal
 from medmost.store.history.journal_chain import ConfirmedHead, Fault
+from medmost.store.history.months import Month
 from medmost.store.transaction import Transaction
 
 MAX_PAGE_SIZE = 10_000
@@ -80,10 +81,14 @@ async def verify_journal(app: App, _: VerifyJournal) -> Verified:
 
 async def write_journal(app: App, request: WriteJournal) -> ExportedJournal:
     """Export the journal to a file. A new checkpoint is added so that every entry can be verified."""
+    month = _finished_month(request.month, app.context.clock.now()) if request.month else None
     entry = {"act": "export", "what": "journal", "actor": request.actor}
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     file, anchoring = JournalFile(Path(request.file)), Anchoring(app)
     try:
+        if month is not None:
+            await _archive_month(app, anchoring, file, month)
+            return ExportedJournal(request.file, file.entries)
         last_checkpoint_at = (await anchoring.create_checkpoint(file.write_entries)).checkpoint.read().at
         signed = await app.database.read(lambda tx: checkpoints.created_after(tx, 0.0))
         await asyncio.to_thread(
@@ -94,6 +99,31 @@ async def write_journal(app: App, request: WriteJournal) -> ExportedJournal:
     with contextlib.suppress(FileUnavailable):  # `Anchoring.keep` already sends a notification for this
         await anchoring.copy_to_external_file()
     return ExportedJournal(request.file, file.entries)
+
+
+def _finished_month(text: str, now: float) -> Month:
+    with contextlib.suppress(ValueError):
+        if (month := Month.parse(text)) < Month.containing(now):
+            return month
+    raise Fatal(
+        "MM-CLI-EXPORT",
+        "Укажите завершившийся месяц в формате ГГГГ-ММ",
+        "specify a month that has ended, in the format YYYY-MM",
+    )
+
+
+async def _archive_month(app: App, anchoring: Anchoring, file: JournalFile, month: Month) -> None:
+    """Write a month's entries, its checkpoints, and a signed statement of where it starts and ends."""
+    context = app.context
+
+    def write(tx: Transaction) -> tuple[checkpoints.Statement, list[checkpoints.Checkpoint]]:
+        keep_days = int(context.keep.journal)
+        statement = checkpoints.month_statement(tx, context.cipher, context.clock.now(), keep_days, month)
+        file.write_month(tx, statement)
+        return statement, checkpoints.created_in(tx, month)
+
+    statement, earlier = await app.database.read(write)
+    await asyncio.to_thread(file.finish, [*earlier, await anchoring.sign(statement.text())])
 
 
 async def show_journal_key(app: App, _: ShowJournalKey) -> str:

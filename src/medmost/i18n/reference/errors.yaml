@@ -935,11 +935,11 @@ conflicts:
         - Укажите поле из сообщения. Для записи целиком используйте `--take`.
     MM-CLI-EXPORT:
       en:
-        - This list cannot be exported.
-        - Choose one of the lists in the message.
+        - This list cannot be exported, or the export options are invalid.
+        - Choose one of the lists or options in the message.
       ru:
-        - Этот список нельзя выгрузить.
-        - Выберите один из перечисленных в сообщении.
+        - Этот список нельзя выгрузить, или параметры выгрузки неверны.
+        - Выберите список или параметры из указанных в сообщении.
     MM-BULK-ACT:
       en:
         - The bulk action is unknown, or its decision is missing or invalid.

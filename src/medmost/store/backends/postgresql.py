@@ -37,7 +37,7 @@ import structlog
 from psycopg import errors
 
 from medmost.store import rollback, settings
-from medmost.store.backends import postgresql_releases, postgresql_replication
+from medmost.store.backends import postgresql_partitions, postgresql_releases, postgresql_replication
 from medmost.store.backends.postgresql_connection import (
     SILENT_SECONDS,
     Server,
@@ -60,8 +60,7 @@ from medmost.store.transaction import Transaction
 
 NAMES = 0x6D6564
 """The key space of the advisory locks that reserve process names."""
-ROLL = 0x6D65646D6F02
-"""The advisory lock that every write transaction holds."""
+ROLL = upgrade.WRITE_LOCK
 TRIES = 12
 """The maximum number of attempts for a unit of work that conflicts with other transactions."""
 SAME_KEY_TRIES = 4
@@ -116,6 +115,7 @@ class PostgresqlDatabase(Database):
         self._position: rollback.Position | None = None  # of this process's last commit
         self._rolled_back = False
         self._old_releases, self._next_release_check = postgresql_releases.OldReleases(allowed=True), 0.0
+        self._next_partition_check = 0.0
         self._uncompacted_since: float | None = None  # monotonic time of the first write since a compaction
 
     def use_password(self, password: str | None) -> None:
@@ -301,6 +301,7 @@ class PostgresqlDatabase(Database):
         if statements.wrote:
             self._uncompacted_since = self._uncompacted_since or time.monotonic()
             self._compact_counts(after_seconds=COMPACT_SECONDS)
+            self._maintain_partitions()
         return result
 
     def _check_old_releases(self, connection: psycopg.Connection) -> postgresql_releases.OldReleases:
@@ -314,6 +315,12 @@ class PostgresqlDatabase(Database):
         if not await self.write(postgresql_releases.exclude):
             log.warning("state.compact is not applied yet: a process of an earlier release is connected")
         self._next_release_check = 0.0
+
+    def _maintain_partitions(self) -> None:
+        if time.monotonic() >= self._next_partition_check and not self._writing.lost():
+            self._next_partition_check = time.monotonic() + postgresql_partitions.CHECK_SECONDS
+            with suppress(psycopg.Error):  # the default partition accepts the entries until the next attempt
+                postgresql_partitions.maintain(self._writing.connection(), self.now())
 
     def _compact_counts(self, after_seconds: float = 0.0) -> None:
         """Compact the counts if a write is at least this old. Commands run without any housekeeping."""

@@ -29,6 +29,7 @@ from medmost.store.transaction import Deferred, Rows, Transaction
 
 CHAIN_START_PREFIX = "journal.cut."
 LATEST = 1e18  # later than any entry
+MAX_SEQ = 2**63 - 1
 PAGE = 10_000
 SYSTEM_ACTOR = "medmost"
 """The actor of the actions that medmost performs automatically."""
@@ -224,18 +225,43 @@ def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = (
     return faults + check.finish()
 
 
+def last_before(tx: Transaction, cipher: Cipher, at: float) -> dict[str, tuple[int, bytes]]:
+    """Return the sequence number and hash that precede each writer's first entry at or after `at`.
+
+    The result cuts each chain in exactly one place, even if the clock was set back. Writers that had no
+    entry yet are omitted.
+    """
+    first_query = "SELECT MIN(seq) FROM journal WHERE writer = ? AND at >= ?"
+    last_query = "SELECT seq, hash FROM journal WHERE writer = ? AND seq < ? ORDER BY seq DESC LIMIT 1"
+    cuts = {}
+    for writer, start in chain_starts(tx, cipher).items():
+        first_seq = tx.execute(first_query, (writer, at)).fetchone()[0] or MAX_SEQ
+        seq, digest = tx.execute(last_query, (writer, first_seq)).fetchone() or start
+        if seq:
+            cuts[writer] = seq, digest
+    return cuts
+
+
 def entries(tx: Transaction) -> Iterator[tuple[str, int, str, bytes]]:
-    """Yield the writer, sequence number, text and hash of every entry, in order for each writer.
+    """Yield the writer, sequence number, text and hash of every entry, in order for each writer."""
+    for (writer,) in tx.execute(_WRITERS).fetchall():
+        yield from entries_between(tx, writer, -MAX_SEQ, MAX_SEQ)
+
+
+def entries_between(
+    tx: Transaction, writer: str, after: int, last: int
+) -> Iterator[tuple[str, int, str, bytes]]:
+    """Yield a writer's entries that follow the sequence number `after`, up to and including `last`.
 
     Entries are fetched in pages because the PostgreSQL driver would load the entire result into memory.
     """
-    query = "SELECT seq, entry, hash FROM journal WHERE writer = ? AND seq >= ? ORDER BY seq LIMIT ?"
-    for (writer,) in tx.execute(_WRITERS).fetchall():
-        next_seq = tx.execute("SELECT MIN(seq) FROM journal WHERE writer = ?", (writer,)).fetchone()[0]
-        while rows := tx.execute(query, (writer, next_seq, PAGE)).fetchall():
-            for seq, entry, digest in rows:
-                yield writer, seq, entry, digest
-            next_seq = rows[-1][0] + 1
+    query = (
+        "SELECT seq, entry, hash FROM journal WHERE writer = ? AND seq > ? AND seq <= ? ORDER BY seq LIMIT ?"
+    )
+    while rows := tx.execute(query, (writer, after, last, PAGE)).fetchall():
+        for seq, entry, digest in rows:
+            yield writer, seq, entry, digest
+        after = rows[-1][0]
 
 
 def newest(

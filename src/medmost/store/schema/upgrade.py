@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 MIGRATIONS = Path(__file__).parents[1] / "migrations"
 MIGRATION_LOCK = 0x6D65646D6F01
 """The advisory lock that allows one process at a time to migrate a PostgreSQL database."""
+WRITE_LOCK = 0x6D65646D6F02
+"""The advisory lock that every write transaction holds, normally in shared mode."""
 REVISION_LOCK_CLASS = 0x6D6567
 """The class of advisory locks with which running processes advertise their schema revision."""
 INITIAL_MIN_REVISION = "0016"
@@ -215,6 +217,8 @@ def _migrate(
             config.attributes["connection"] = connection
             previous_minimum = COMPACT_MIN_REVISION
             if server is not None and current is not None:
+                # Wait for running writers. They lock tables in any order, which could deadlock the migration.
+                connection.exec_driver_sql(f"SELECT pg_advisory_xact_lock({WRITE_LOCK})")
                 previous_minimum = connection.exec_driver_sql(_MIN_REVISION_QUERY).scalar() or ""
             command.upgrade(config, target)
             if current in RELEASES:

@@ -1,0 +1,133 @@
+"""Months of the journal can be archived, and remain verifiable after the database has deleted them."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import psycopg
+import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
+from medmost.app import App
+from medmost.config.settings import Journal
+from medmost.crypto.signing_key import read_public
+from medmost.dispatch import operate
+from medmost.domain.errors import Fatal
+from medmost.features.journal.anchoring import Anchoring
+from medmost.features.journal.export import verify_files
+from medmost.store import retention
+from medmost.store.backends import postgresql_partitions
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.history import journal
+from medmost.store.history.months import Month
+from medmost.store.sizes import sizes
+from medmost.sync.pairs.context import RetentionPeriods
+from support.console.server import CONFIG, app_of
+from support.databases import FreshDatabase
+from support.memory.app import HandClock, town
+
+MONTHS = [Month(2090, 11), Month(2090, 12), Month(2091, 1)]
+
+
+async def write_months(app: App, clock: HandClock) -> None:
+    """Write three entries of each of two writers, and a signed checkpoint, in each month."""
+    for month in MONTHS:
+        for day, writer in enumerate(("main", "main-2") * 3):
+            clock.at = month.start + day * 86400.0
+            entry = {"act": "test", "month": str(month)}
+            await app.database.write(
+                partial(journal.append, writer=writer, at=clock.at, entry=entry, pairs=[1])
+            )
+        await Anchoring(app).create_checkpoint()
+    clock.at = Month(2091, 6).start
+
+
+@pytest.fixture(params=["sqlite", "postgresql"])
+async def app(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[App]:
+    on_server, clock = request.param == "postgresql", HandClock()
+    database = (
+        await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open() if on_server else None
+    )
+    key = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    (tmp_path / "journal.pem").write_bytes(key)
+    (tmp_path / "journal.pem").chmod(0o600)
+    config = msgspec.structs.replace(
+        CONFIG, journal=Journal(key=key.decode()), references={"journal.key": "file:journal.pem"}
+    )
+    async with town(tmp_path, database=database, clock=clock, keep=RetentionPeriods(journal=30)) as here:
+        application = app_of(here, tmp_path, config)
+        await write_months(application, clock)
+        yield application
+
+
+async def does(app: App, name: str, /, **args: Any) -> Any:
+    return (await operate(app, name, args, lambda *_: None))[1]
+
+
+async def test_archives_are_verified_after_their_months_are_deleted(app: App, tmp_path: Path) -> None:
+    november, december, january = files = [tmp_path / str(month) for month in MONTHS]
+    for file in files:
+        assert (await does(app, "journal.write", file=str(file), month=file.name))["entries"] == 6
+    for month in ("2091-06", "2091", "2090-13"):
+        with pytest.raises(Fatal, match="month that has ended"):
+            await does(app, "journal.write", file=str(tmp_path / "none"), month=month)
+    await app.database.write(lambda tx: retention.purge_journal(tx, app.context.cipher, MONTHS[2].start))
+    await does(app, "journal.write", file=str(current := tmp_path / "current"))
+    keys = [read_public((await does(app, "journal.key")).encode())]
+
+    def faults(*paths: Path) -> str:
+        return " ".join(verify_files(paths, keys).broken)
+
+    assert (await does(app, "journal.verify"))["broken"] == []
+    assert [faults(december), faults(january, november, december), faults(*files, current)] == [""] * 3
+    assert verify_files([november, december], keys).entries == 12
+    assert "were removed" in faults(november, january)
+    lines = december.read_bytes().splitlines(keepends=True)
+    for changed, fault in (
+        ([lines[0].replace(b'"test"', b'"else"'), *lines[1:]], "was changed"),
+        (lines[1:], "was removed"),
+        (lines[:5] + lines[6:], "the end was cut off"),
+        (lines[:-1], "were removed"),
+        ([*lines[:-1], lines[-1].replace(b"2090-12", b"2090-10")], "no valid checkpoint"),
+    ):
+        december.write_bytes(b"".join(changed))
+        assert fault in faults(december)
+
+
+async def test_each_month_gets_a_partition_until_retention_empties_it(
+    fresh_postgresql: FreshDatabase, tmp_path: Path
+) -> None:
+    def entries_by_partition() -> dict[str, int]:
+        return dict(connection.execute("SELECT tableoid::regclass::text, COUNT(*) FROM journal GROUP BY 1"))
+
+    def exists(month: Month) -> bool:
+        name = f"journal_{month.year}_{month.month:02}"
+        return connection.execute("SELECT to_regclass(%s) IS NOT NULL", (name,)).fetchone() == (True,)
+
+    url = fresh_postgresql()
+    with psycopg.connect(url, autocommit=True) as connection:
+        async with town(tmp_path, database=await PostgresqlDatabase(url).open()) as here:
+            database, cipher = here.database, here.context.cipher
+            assert exists(Month.containing(database.now()).next())
+            postgresql_partitions.maintain(connection, MONTHS[0].start)
+            for month in MONTHS:
+                entry = {"act": "test"}
+                await database.write(
+                    partial(journal.append, writer="main", at=month.start, entry=entry, pairs=[])
+                )
+            assert entries_by_partition() == {
+                "journal_2090_11": 1,
+                "journal_2090_12": 1,
+                "journal_default": 1,
+            }
+            await database.write(lambda tx: retention.purge_journal(tx, cipher, MONTHS[1].start))
+            postgresql_partitions.maintain(connection, MONTHS[2].start)
+            assert entries_by_partition() == {"journal_2090_12": 1, "journal_2091_01": 1}
+            assert not exists(MONTHS[0])
+            assert await database.read(lambda tx: journal.verify(tx, cipher)) == []
+            assert (await database.read(sizes))["journal"].bytes > 0

@@ -19,26 +19,26 @@ DOCS = Path(__file__).parent.parent / "docs"
 RELEASE = "e23ecac"
 ROWS = {
     "start.help": ("`medmost --help`", "`medmost --help`"),
-    "start.status": ("`medmost status`, ничего не запущено", "`medmost status`, nothing runs"),
-    "absorb.fresh": ("новые записи в базу состояния", "new records into the state"),
-    "absorb.changed": ("изменённые записи", "changed records"),
-    "absorb.unchanged": ("записи без изменений", "unchanged records"),
-    "deliver": ("отдельные записи в другую систему", "single writes to the other system"),
+    "start.status": ("`medmost status`, сервис остановлен", "`medmost status`, service stopped"),
+    "absorb.fresh": ("Сохранение новых записей", "Store new records"),
+    "absorb.changed": ("Сохранение изменённых записей", "Store changed records"),
+    "absorb.unchanged": ("Пропуск записей без изменений", "Skip unchanged records"),
+    "deliver": ("Отправка по одной записи", "Send single-record writes"),
 }
 MEASURED = ("start", "absorb", "deliver")
-UNITS = {"s": ("с", "s"), "records/s": ("в секунду", "a second"), "PUT/s": ("в секунду", "a second")}
+UNITS = {"s": ("с", "s"), "records/s": ("в секунду", "per second"), "PUT/s": ("в секунду", "per second")}
 PROGRAMS = {
-    "bare calls": ("одни вызовы, по 64 сразу", "the calls alone, 64 at once"),
-    "medmost sync": ("`medmost sync`: списки изменений", "`medmost sync`: the lists of changes"),
-    "medmost audit": ("`medmost audit`: всё читается заново", "`medmost audit`: all is read again"),
+    "bare calls": ("Только HTTP-вызовы, по 64 одновременно", "HTTP calls only, 64 concurrent"),
+    "medmost sync": ("`medmost sync`: списки изменений", "`medmost sync`: lists of changes"),
+    "medmost audit": ("`medmost audit`: полное чтение", "`medmost audit`: full reread"),
 }
 HEADERS = {
     "own": (
-        ("работа", "единица", "сама работа", "medmost 0.1.0", "сейчас", "во сколько раз лучше"),
-        ("work", "unit", "the bare work", "medmost 0.1.0", "now", "times as good"),
+        ("Операция", "Единица", "Без medmost", "medmost"),
+        ("Operation", "Unit", "Without medmost", "medmost"),
     ),
-    "copy": (("программа", "секунд", "записей в секунду"), ("program", "seconds", "records a second")),
-    "unchanged": (("программа", "секунд"), ("program", "seconds")),
+    "copy": (("Программа", "Секунд", "Записей в секунду"), ("Program", "Seconds", "Records per second")),
+    "unchanged": (("Программа", "Секунд"), ("Program", "Seconds")),
 }
 
 
@@ -49,7 +49,8 @@ def main() -> None:
     parser.add_argument("--only", choices=("own", "peers"), help="update only this group of tables")
     args = parser.parse_args()
     until = time.monotonic() + 60 * args.minutes
-    machine = _machine()
+    ru, en = _machine()
+    machine = f"{ru}; медиана, раундов не более {args.rounds}", f"{en}; median of up to {args.rounds} rounds"
     if args.only != "own":
         results = measured(Peers(FOLDER), NUMBER, args.rounds)
         _write(
@@ -61,18 +62,14 @@ def main() -> None:
         _write("unchanged", machine, [[_timing_row(row, lang) for row in unchanged] for lang in (0, 1)])
     if args.only != "peers":
         rows = [row for row in beside(RELEASE, MEASURED, args.rounds, until) if row.name in ROWS]
-        _write("own", machine, [[_release_row(row, lang) for row in rows] for lang in (0, 1)])
+        for row in rows:  # the page has no history, so report regressions here
+            print(f"{row.name}: {_format_number(row.times, 1)} times as fast as {RELEASE}")
+        _write("own", machine, [[_own_row(row, lang) for row in rows] for lang in (0, 1)])
 
 
-def _release_row(row: Beside, lang: int) -> list[str]:
+def _own_row(row: Beside, lang: int) -> list[str]:
     unit = UNITS.get(row.unit, (row.unit, row.unit))[lang]
-    figures = (row.ceiling, row.before, row.now)
-    return [
-        ROWS[row.name][lang],
-        unit,
-        *(_format_number(figure, lang) for figure in figures),
-        _format_number(row.times, lang),
-    ]
+    return [ROWS[row.name][lang], unit, _format_number(row.ceiling, lang), _format_number(row.now, lang)]
 
 
 def _copy_row(row: Taken, lang: int) -> list[str]:
@@ -98,9 +95,7 @@ def _machine() -> tuple[str, str]:
     memory = round(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1024**3)
     load, python = os.getloadavg()[1], ".".join(map(str, sys.version_info[:3]))
     day = date.today()  # noqa: DTZ011  # the local date is intended
-    ru = (
-        f"{day:%d.%m.%Y}, {name}, ядер {cores}, {memory} ГБ, Python {python}; очередь к процессору {load:.1f}"
-    )
+    ru = f"{day:%d.%m.%Y}, {name}, ядер {cores}, {memory} ГБ, Python {python}; средняя загрузка {load:.1f}"
     en = f"{day:%Y-%m-%d}, {name}, {cores} cores, {memory} GB, Python {python}; load average {load:.1f}"
     return ru.replace("-", "\N{NON-BREAKING HYPHEN}"), en
 

@@ -277,20 +277,20 @@ V5.4.1 V5.4.2:
 V6.1.1:
   ru: >-
     Лимиты попыток входа и защита от блокировки чужой учётной записи описаны в разделе
-    [«Веб-консоль»](console.md).
-  en: "[Web console](console.md) documents the sign-in limits and why an attacker cannot lock a user out."
-  page: console.md
+    [«Пользователи»](users.md).
+  en: "[Users](users.md) documents the sign-in limits and why an attacker cannot lock a user out."
+  page: users.md
   says: {ru: После пяти неверных паролей, en: After five wrong passwords}
 V6.1.2:
-  ru: Слова, которые почти не повышают стойкость пароля, перечислены в разделе [«Веб-консоль»](console.md).
-  en: "[Web console](console.md) lists the context-specific terms that add almost no password strength."
-  page: console.md
+  ru: Слова, которые почти не повышают стойкость пароля, перечислены в разделе [«Пользователи»](users.md).
+  en: "[Users](users.md) lists the context-specific terms that add almost no password strength."
+  page: users.md
   says: {ru: "medmost, gosuslugi, emias", en: "medmost, gosuslugi, emias"}
 V6.1.3:
-  ru: Способы входа (пароль, провайдер OpenID, токен API) описаны в разделе [«Веб-консоль»](console.md).
+  ru: Способы входа (пароль, провайдер OpenID, токен API) описаны в разделе [«Пользователи»](users.md).
   en: >-
-    [Web console](console.md) documents the authentication methods: password, OpenID provider and API token.
-  page: console.md
+    [Users](users.md) documents the authentication methods: password, OpenID provider and API token.
+  page: users.md
   says: {ru: провайдер OpenID, en: OpenID provider}
 V6.2.1 V6.2.4 V6.2.11 V6.2.12:
   ru: >-
@@ -412,14 +412,14 @@ V6.8.4:
     - e2e/security/test_openid.py::test_reauthentication_requires_same_user
 # ---------------------------------------------------------------- V7 sessions
 V7.1.1:
-  ru: Сроки действия сеанса указаны в разделе [«Веб-консоль»](console.md).
-  en: "[Web console](console.md) documents the session timeouts."
-  page: console.md
+  ru: Сроки действия сеанса указаны в разделе [«Пользователи»](users.md).
+  en: "[Users](users.md) documents the session timeouts."
+  page: users.md
   says: {ru: 30 минут, en: 30 minutes}
 V7.1.2 V7.1.3 V7.6.1:
-  ru: Одновременные сеансы и последствия выхода у провайдера описаны в разделе [«Веб-консоль»](console.md).
-  en: "[Web console](console.md) documents concurrent sessions and the effect of signing out at the provider."
-  page: console.md
+  ru: Одновременные сеансы и последствия выхода у провайдера описаны в разделе [«Пользователи»](users.md).
+  en: "[Users](users.md) documents concurrent sessions and the effect of signing out at the provider."
+  page: users.md
   says: {ru: несколько сеансов, en: A user can have several sessions}
 V7.2.1 V8.2.1 V8.3.1:
   ru: При каждом запросе сервер проверяет право, заданное для маршрута.
@@ -475,14 +475,14 @@ V7.6.2:
 
 # ---------------------------------------------------------------- V8 authorization
 V8.1.1:
-  ru: Роли и права описаны в разделе [«Веб-консоль»](console.md).
-  en: "[Web console](console.md) documents the roles and permissions."
-  page: console.md
+  ru: Роли и права описаны в разделе [«Пользователи»](users.md).
+  en: "[Users](users.md) documents the roles and permissions."
+  page: users.md
   says: {ru: "`link-officer`", en: "`link-officer`"}
 V8.1.2:
-  ru: Доступ ролей к значениям полей описан в разделе [«Веб-консоль»](console.md).
-  en: "[Web console](console.md) documents which roles can view field values."
-  page: console.md
+  ru: Доступ ролей к значениям полей описан в разделе [«Пользователи»](users.md).
+  en: "[Users](users.md) documents which roles can view field values."
+  page: users.md
   says: {ru: Значения записей видят, en: Field values are visible only}
 V8.2.2:
   ru: >-
@@ -534,9 +534,9 @@ V10.5.3:
 
 # ---------------------------------------------------------------- V11 cryptography
 V11.1.1:
-  ru: Жизненный цикл ключей описан в разделе [«Безопасность»](security.md).
-  en: "[Security](security.md) documents the key lifecycle."
-  page: security.md
+  ru: Жизненный цикл ключей описан в разделе [«Ключи»](keys.md).
+  en: "[Keys](keys.md) documents the key lifecycle."
+  page: keys.md
   says: {ru: medmost key rotate, en: medmost key rotate}
 V11.1.2:
   ru: Все ключи и алгоритмы перечислены в [модели угроз](threats.md).
@@ -631,11 +631,11 @@ V12.3.3:
 V13.2.1:
   ru: >-
     Системы выдают краткосрочные токены. Ключи и пароли [меняются без
-    перезапуска](security.md#смена-остальных-секретов), об устаревших medmost предупреждает. К базе данных
+    перезапуска](keys.md#смена-остальных-секретов), об устаревших medmost предупреждает. К базе данных
     можно подключаться по сертификату.
   en: >-
     The systems issue short-lived tokens. Keys and passwords can be [rotated without a
-    restart](security.md#changing-other-secrets), and medmost warns about old ones. The database connection
+    restart](keys.md#changing-other-secrets), and medmost warns about old ones. The database connection
     supports client certificates.
   tests:
     - e2e/security/test_secret_renewal.py::test_new_secrets_are_used_without_a_restart
@@ -734,9 +734,9 @@ V15.1.2:
 V15.1.3:
   ru: >-
     Требования к ресурсам и ограничения описаны в разделах [«Развёртывание»](deployment.md) и
-    [«Веб-консоль»](console.md).
+    [«HTTP API»](api.md).
   en: >-
-    [Deployment](deployment.md) and [Web console](console.md) document the resource requirements and limits.
+    [Installation](deployment.md) and [HTTP API](api.md) document the resource requirements and limits.
   page: api.md
   says: {ru: 100 000 строк, en: "100,000 rows"}
 V15.2.2:

@@ -1,4 +1,4 @@
-"""Generate the reference tables from the code: commands, settings, error codes, metrics and the HTTP API.
+"""Generate the reference tables from the code: commands, settings, errors, metrics, API and limits.
 
 Names, types and defaults come from the program. Descriptions come from the commands' help and from the
 catalogs in `src/medmost/i18n/reference/`.
@@ -28,6 +28,7 @@ from medmost.cli.help import translate
 from medmost.cli.main import app
 from medmost.config.settings import Config, Person
 from medmost.console.app import make_console
+from medmost.domain.limits import LIMITS
 from medmost.files.validation import unwrap_type
 from medmost.metrics import Metrics
 from medmost.web.ports import ConsolePorts
@@ -46,6 +47,7 @@ HEADERS = {
                 "ru": ("Метрика", "Тип", "Метки", "Описание")},
     "api": {"en": ("Request", "Description", "Parameters", "Permission"),
             "ru": ("Запрос", "Описание", "Параметры", "Право")},
+    "limits": {"en": ("Input", "Limit", "If exceeded"), "ru": ("Данные", "Предел", "При превышении")},
     "rights": {"en": ("Permission", "Roles"), "ru": ("Право", "Роли")},
 }  # fmt: skip
 LABELS = {
@@ -248,6 +250,12 @@ def api(lang: str) -> str:
     return "\n\n".join([table(HEADERS["rights"][lang], holders), *groups])
 
 
+def limits(lang: str) -> str:
+    index = ("ru", "en").index(lang)
+    rows = [(limit.subject[index], limit.amount(lang), limit.effect[index]) for limit in LIMITS]
+    return table(HEADERS["limits"][lang], rows)
+
+
 def catalog_problems() -> Iterator[str]:
     """Yield an instruction for each description that is missing from a catalog or no longer needed."""
     for name, known, form in (
@@ -260,5 +268,12 @@ def catalog_problems() -> Iterator[str]:
         yield from (f"Remove `{key}` from {path}." for key in catalog(name) if key not in known)
 
 
-TABLES = {"commands": commands, "configuration": settings, "errors": errors, "metrics": metrics, "api": api}
+TABLES = {
+    "commands": commands,
+    "configuration": settings,
+    "errors": errors,
+    "metrics": metrics,
+    "api": api,
+    "limits": limits,
+}
 """The function that generates the marked part of each page, by page name."""

@@ -1,6 +1,22 @@
 """Searches whose first result must be the same page on the documentation site and in the console's help."""
 
 SEARCHES = {
-    "en": {"upgrade": "deployment", "upgrading": "deployment"},
-    "ru": {"согласие": "linking", "согласиями": "linking"},
+    "en": {
+        "upgrade": "backup",
+        "upgrading": "backup",
+        "rollback": "backup",
+        "backup": "backup",
+        "duplicate": "recovery",
+        "certificate expired": "recovery",
+        "troubleshooting": "recovery",
+    },
+    "ru": {
+        "синхронизация": "architecture",
+        "резервная копия": "backup",
+        "резервных копий": "backup",
+        "бэкап": "backup",
+        "конфликт": "console",
+        "конфликтами": "console",
+        "согласие": "linking",
+    },
 }

@@ -23,17 +23,17 @@ SECTIONS: Final = (
     (
         {"en": "Set up", "ru": "Установка и подключение"},
         """deployment proxy registration systems change-mapping linking documents booking policies requests
-        going-live acceptance migration""",
+        going-live""",
     ),
     (
         {"en": "Operate", "ru": "Эксплуатация"},
-        "console staff citizen-faq users monitoring backup keys scaling recovery postgresql brokers",
+        "console staff citizen-faq users monitoring backup keys scaling recovery",
     ),
-    ({"en": "Concepts", "ru": "Принципы работы"}, "architecture security performance glossary matching"),
+    ({"en": "Concepts", "ru": "Принципы работы"}, "architecture security performance glossary"),
     (
         {"en": "Reference", "ru": "Справочник"},
         """commands configuration errors states metrics api python-api limits mapping mapping-language
-        system-files fhir federal reports threats stand esia screens""",
+        system-files fhir federal matching consent-rules reports threats stand""",
     ),
 )
 """The table of contents of the console's help and of the site: section titles and page names."""

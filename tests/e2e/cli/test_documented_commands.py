@@ -1,6 +1,6 @@
 """Run the inspection commands from the documentation as written, against a freshly migrated simulator.
 
-The first-hour and going-live guides have their own tests, which follow the steps in order.
+The tutorials and the backup guide have their own tests, which follow the steps in order.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ COMMANDS = sorted(
     {
         tuple(args)
         for page in PAGES
-        if page.parent.name == "en" and page.name != "first-hour.md"
+        if page.parent.name == "en" and page.stem not in ("first-hour", "rehearsal", "backup")
         for line in typed(page)
         for program, *args in calls(line)
         if program == "medmost" and " ".join(args).startswith(COMMAND_PREFIXES) and "kinds-new" not in args

@@ -42,7 +42,7 @@ async def test_full_rollout_to_production(tmp_path: Path, capsys: pytest.Capture
     async with empty_stand(tmp_path, people=12, seed=seed) as systems:
         systems.environ |= TRIAL_ENVIRON
         clerks = Clerks(systems, seed)
-        await register_and_accept(systems)
+        await register(systems)
         await run_migration(systems, seed)
         mapping.write_text(MISTAKEN)
         async with medmost(systems, poll=(1, 1), name="mistaken"):
@@ -73,13 +73,10 @@ async def test_full_rollout_to_production(tmp_path: Path, capsys: pytest.Capture
             await check_stage_history(systems)
 
 
-async def register_and_accept(systems: Systems) -> None:
-    """Register a new installation, check the connections and pass the acceptance tests."""
+async def register(systems: Systems) -> None:
+    """Register a new installation and check it. The rehearsal tutorial's test runs the acceptance tests."""
     await ok(systems, "access", "--answers", str(await answers_file(systems)), "--register")
     await ok(systems, "check")
-    protocol = systems.folder.parent / "protocol"
-    result = await command(systems, "accept", "--report", str(protocol), within=300)
-    assert (result.code, (protocol / "protocol.html").is_file()) == (0, True), result
 
 
 async def run_migration(systems: Systems, seed: int) -> None:

@@ -167,7 +167,7 @@ def test_all_invalid_files_are_reported_together(overlay: Path) -> None:
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
 def test_documented_example_kind_loads(overlay: Path, lang: str) -> None:
-    text = (DOCS / lang / "configuration.md").read_text(encoding="utf-8")
+    text = (DOCS / lang / "change-mapping.md").read_text(encoding="utf-8")
     file = overlay / "referral.yaml"
     file.write_text(re.findall(r"```yaml\n(kind: referral.*?)```", text, re.DOTALL)[0], encoding="utf-8")
     assert load_mapping(file).kind.patient == "policy_number"

@@ -152,13 +152,16 @@ def test_mentioned_error_codes_exist() -> None:
 
 # ---------------------------------------------------------------- simulator
 @pytest.mark.parametrize("lang", LANGUAGES)
-def test_simulator_page_lists_flags_and_faults(lang: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_simulator_page_lists_flags(lang: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         settings_of(["--help"])
     flags = set(re.findall(r"--[a-z-]+", capsys.readouterr().out)) - {"--help"}
     page = text_of(DOCS / lang / "stand.md")
     assert set(re.findall(r"^\| `(--[a-z-]+)`", page, re.MULTILINE)) == flags
-    effects = page[page.index("| Effect | Behavior |" if lang == "en" else "| Эффект |") :]
+
+
+def test_developer_page_lists_the_simulators_faults() -> None:
+    effects = text_of(DOCS / "dev/simulator.md").partition("| Effect | Behavior |")[2]
     rows = re.findall(r"^\| `([a-z0-9-]+)` \|.*\|(.*)\|$", effects, re.MULTILINE)
     documented = {effect: set(re.findall(r"`([a-z_]+)`", parameters)) for effect, parameters in rows}
     assert documented == {name: set(effect.parameters) for name, effect in faults.EFFECTS.items()}
@@ -219,6 +222,53 @@ def test_changelog_release_is_at_most_one_page() -> None:
         assert len(lines) <= 60, release.partition("\n")[0]
         assert len(set(lines)) == len(lines)
         assert [line for line in lines if len(line) > 300] == []
+
+
+@pytest.mark.parametrize(("readme", "lang"), [("README.md", "en"), ("README.ru.md", "ru")])
+def test_readme_links_to_every_page(readme: str, lang: str) -> None:
+    text = text_of(ROOT / readme)
+    pages = [*DOCS.glob(f"{lang}/*.md"), *DOCS.glob("dev/*.md")]
+    missing = [str(page.relative_to(ROOT)) for page in pages if f"({page.relative_to(ROOT)})" not in text]
+    assert missing == [], f"Add these pages to the table in {readme}."
+
+
+@pytest.mark.parametrize("lang", LANGUAGES)
+def test_manual_has_no_history_or_test_names(lang: str) -> None:
+    pattern = (
+        r"(?<![\d.])0\.\d+\.\d+(?![\d.]*\d)|\btest_\w+|\btests/"
+        r"|\b(?:earlier|previous) releases\b|\bsince (?:release|version)\b|\bnow (?:has|uses|supports)\b"
+    )
+    found = {page.name: re.findall(pattern, text_of(page)) for page in DOCS.glob(f"{lang}/*.md")}
+    assert {name: hits for name, hits in found.items() if hits} == {}, (
+        "Move history to CHANGELOG.md, and test names to docs/dev/."
+    )
+
+
+def test_each_figure_is_on_one_page() -> None:
+    """Compare measurements and estimates. Round numbers are skipped, because unrelated limits share them."""
+    pages_by_figure: dict[str, set[str]] = {}
+    for page in [*DOCS.glob("en/*.md"), *DOCS.glob("dev/*.md")]:
+        prose = re.sub(
+            r"Python [\d.]+|`[^`]*`|\]\([^)]*\)|(?m:^\| [\d.,– ]+ \|)", "", without_code(text_of(page))
+        )
+        for figure in re.findall(r"(?<![\w.,-])(?:\d{1,3}(?:,\d{3})+|\d+\.\d\d)(?![\w-]|[.,]\d)", prose):
+            if len(re.sub(r"\D", "", figure).strip("0")) > 1:
+                pages_by_figure.setdefault(figure, set()).add(page.name)
+    assert len(pages_by_figure) > 20
+    assert {figure: pages for figure, pages in pages_by_figure.items() if len(pages) > 1} == {}, (
+        "Give each figure on one page, and link to it from the others."
+    )
+
+
+@pytest.mark.parametrize("lang", LANGUAGES)
+def test_paragraphs_are_short(lang: str) -> None:
+    long = [
+        f"{page.name}: {paragraph[:60]}"
+        for page in DOCS.glob(f"{lang}/*.md")
+        for paragraph in re.split(r"\n\n|\n(?=\||- |\d+\. )", without_code(text_of(page)))
+        if len(paragraph.split()) > 80 and not paragraph.startswith("|")
+    ]
+    assert long == [], "Split or shorten these paragraphs to 80 words."
 
 
 def test_every_page_is_in_the_contents() -> None:

@@ -15,7 +15,7 @@ from medmost.cli.main import app
 from medmost_stand.main import _parser
 from support.paths import ROOT
 
-PAGES = sorted([*ROOT.glob("README*.md"), ROOT / "CONTRIBUTING.md", *ROOT.glob("docs/[er][nu]/*.md")])
+PAGES = sorted([*ROOT.glob("README*.md"), ROOT / "CONTRIBUTING.md", *ROOT.glob("docs/*/*.md")])
 COMMAND = typer.main.get_command(app)
 PROGRAMS = ("medmost", "medmost-stand")
 WRAPPERS = ("sudo", "exec", "nohup", "time")
@@ -81,7 +81,7 @@ def parse_error(program: str, args: list[str], *, complete: bool) -> str | None:
             return "medmost-stand does not take it" if error.code else None
         return None
     command, name, context = COMMAND, "medmost", None
-    while hasattr(command, "commands") and args and args[0] != "--help":
+    while hasattr(command, "commands") and args and args[0] not in ("--help", "--version"):
         context = command.make_context(name, args, parent=context)
         args = [*context._protected_args, *context.args]
         if args:

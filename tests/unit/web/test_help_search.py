@@ -12,8 +12,8 @@ from support.manual_searches import SEARCHES
 @pytest.mark.parametrize(
     ("text", "lang", "address"),
     [
-        ("защитную остановку", "ru", "/help/recovery#7-сработала-защитная-остановка"),
-        ("safety stop", "en", "/help/recovery#7-a-safety-stop-is-on"),
+        ("защитную остановку", "ru", "/help/recovery#сработала-защитная-остановка"),
+        ("safety stop", "en", "/help/recovery#a-safety-stop-is-on"),
         ("MM-BULK-SAME", "ru", "/help/errors"),
     ],
 )

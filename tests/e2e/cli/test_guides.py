@@ -1,0 +1,107 @@
+"""Run the rehearsal tutorial and the backup and upgrade guide as written, against the simulator.
+
+Only ports and directories are substituted. A shell function stands in for systemd.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+import tarfile
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import psycopg
+import pytest
+
+from support.e2e.guides import read_guide, run_shell, shell_blocks
+from support.e2e.processes import stand
+from support.ports import free_port
+
+pytestmark = pytest.mark.slow
+SYSTEMD = """
+sudo() { "$@"; }
+systemctl() {
+  if [ $1 != start ]; then kill $service; wait $service; fi
+  if [ $1 != stop ]; then
+    medmost run >> ../service.log 2>&1 &
+    service=$!
+    until curl -sf $CONSOLE/health/ready; do kill -0 $service; sleep 0.2; done
+  fi
+}
+"""
+
+
+def reader_environment() -> dict[str, str]:
+    environ = {name: value for name, value in os.environ.items() if not name.startswith("MEDMOST_")}
+    return environ | {"USER": "anna", "SUDO_USER": "", "PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin"}
+
+
+@pytest.mark.parametrize("name", ["first-hour", "rehearsal", "backup"])
+def test_both_languages_have_the_same_commands(name: str) -> None:
+    assert shell_blocks(read_guide(name, "ru")) == shell_blocks(read_guide(name, "en")) != []
+
+
+@pytest.mark.timeout(900)
+async def test_rehearsal_reaches_full_operation(tmp_path: Path) -> None:
+    *steps, stop = shell_blocks(read_guide("rehearsal"))
+    ports = {port: str(free_port()) for port in ("8800", "8801", "8802")}
+    script = "".join([*steps, "medmost stage show --json > stages.json\n", stop, "wait\n"])
+    script = re.sub(r"\b880[012]\b", lambda port: ports[port[0]], script)
+    code, output = await run_shell(script, tmp_path, reader_environment(), 840)
+    assert code == 0, output
+    assert re.search(r'"policy": ?\{[^}]*"stage": ?"full"', (tmp_path / "stages.json").read_text())
+    assert (tmp_path / "protocol/protocol.en.html").is_file()
+
+
+@pytest.fixture(params=["sqlite", "postgresql"])
+def database_urls(request: pytest.FixtureRequest) -> Iterator[list[str]]:
+    """Yield the URLs of two empty PostgreSQL databases, or none for SQLite."""
+    if request.param == "sqlite":
+        yield []
+        return
+    server = request.getfixturevalue("postgresql_url")
+    names = [f"guide_{os.getpid()}_{purpose}" for purpose in ("original", "restored")]
+    with psycopg.connect(server, autocommit=True) as connection:
+        for name in names:
+            connection.execute(f"CREATE DATABASE {name}")
+        yield [urlsplit(server)._replace(path=f"/{name}").geturl() for name in names]
+        for name in names:
+            connection.execute(f"DROP DATABASE {name} WITH (FORCE)")
+
+
+@pytest.mark.timeout(600)
+async def test_backup_restore_and_upgrade(tmp_path: Path, database_urls: list[str]) -> None:
+    other_database = r"medmost (backup|restore) " if database_urls else r"pg_(dump|restore) "
+    script = SYSTEMD
+    if database_urls:
+        script += f"export DATABASE_URL={database_urls[0]} MEDMOST_STATE__URL={database_urls[0]}\n"
+        script += "medmost key people\n"
+    script += (
+        "medmost pause slot --reason before-backup\nmedmost resume slot\nmedmost sync\nsystemctl start\n"
+    )
+    for block in shell_blocks(read_guide("backup")):
+        if re.match(other_database, block):
+            continue
+        if "systemctl stop" in block:
+            script += "medmost pause slot --reason after-backup\n"
+        if "pg_restore" in block:
+            script += f"export DATABASE_URL={database_urls[1]} MEDMOST_STATE__URL={database_urls[1]}\n"
+        script += block.replace("/srv/", f"{tmp_path}/")
+    script += "medmost journal export > ../restored.txt\nsystemctl stop\n"
+    for name in ("backup", "keys"):
+        (tmp_path / name).mkdir()
+    async with stand(tmp_path, people=10) as systems:
+        environ = reader_environment() | {"CONSOLE": systems.console}
+        code, output = await run_shell(script, systems.folder, environ, 540)
+        assert code == 0, output
+    journal = (tmp_path / "restored.txt").read_text()
+    assert ("before-backup" in journal, "after-backup" in journal) == (True, False)
+    assert "after-backup" in (tmp_path / "backup/journal.txt").read_text()
+    assert {path.name for path in (tmp_path / "keys").iterdir()} == {"medmost.key", "medmost.people"}
+    with tarfile.open(tmp_path / "backup/config.tar.gz") as archive:
+        names = set(archive.getnames())
+    assert {"medmost.toml", "systems.toml", "secrets"} <= names
+    assert not {"medmost.key", "medmost.people", "state.db"} & names

@@ -734,10 +734,10 @@ V15.1.2:
 V15.1.3:
   ru: >-
     Требования к ресурсам и ограничения описаны в разделах [«Развёртывание»](deployment.md) и
-    [«HTTP API»](api.md).
+    [«Ограничения»](limits.md).
   en: >-
-    [Installation](deployment.md) and [HTTP API](api.md) document the resource requirements and limits.
-  page: api.md
+    [Installation](deployment.md) and [Limits](limits.md) document the resource requirements and limits.
+  page: limits.md
   says: {ru: 100 000 строк, en: "100,000 rows"}
 V15.2.2:
   ru: Размер выгрузок и списков ограничен. Страницы работают быстро и при большом числе записей.

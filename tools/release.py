@@ -48,6 +48,7 @@ def main(root: Path = ROOT) -> int:
     shutil.rmtree(target, ignore_errors=True)
     target.mkdir()
     (target / f"changes-{version}.md").write_text(changes, encoding="utf-8")
+    run(sys.executable, "docs/build.py", "--asvs", str(target), cwd=root)
     wheel = build_packages(root, target)
     with tempfile.TemporaryDirectory(prefix="medmost-release-") as folder:
         tools, installed = Path(folder) / "tools", Path(folder) / "installed"

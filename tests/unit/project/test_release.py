@@ -69,6 +69,8 @@ def test_release_is_reproducible(tmp_path: Path) -> None:
     assert release.main(tree) == 0
     sums = dict(reversed(line.split()) for line in (tree / "dist/SHA256SUMS").read_text().splitlines())
     assert list(sums) == [
+        "asvs.en.md",
+        "asvs.ru.md",
         "changes-7.8.9.md",
         "medmost-7.8.9-licences.md",
         "medmost-7.8.9-py3-none-any.whl",

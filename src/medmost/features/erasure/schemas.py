@@ -25,7 +25,7 @@ class ErasedPerson(Struct):
 
 @operation("person.erase", Right.LINKS)
 class ErasePerson(WriteOperation[ErasedPerson]):
-    """All that the state knows of a person, destroyed
+    """Erase a patient's data
 
     `file`: where the act is written; without one it lies in the folder `acts` beside the settings.
     `reason`: why, for the act.
@@ -38,7 +38,7 @@ class ErasePerson(WriteOperation[ErasedPerson]):
 
 @operation("person.act", Right.LINKS)
 class ShowErasureAct(Request[str]):
-    """An act about destroyed data, as it was written
+    """Get an erasure certificate
 
     `id`: its number.
     """

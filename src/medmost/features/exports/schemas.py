@@ -28,7 +28,7 @@ class NotePrint(WriteOperation[None], kw_only=True):
 
 @operation("export", Right.STATE)
 class Export(Request[Exported]):
-    """conflicts, waiting, dead, corrections, journal, links or users
+    """Export conflicts, waiting, dead, corrections, journal, links or users
 
     Its filters are those of the list. `by`: who exports; `actor`: only acts of this person in the journal.
     """

@@ -28,7 +28,7 @@ RIGHTS: Final = {
 }  # fmt: skip
 """The permission required to export each list, which is the same as the permission to view it."""
 _FILE: Final = {
-    200: ResponseSpec(bytes, description="The file; XLSX where that was asked for", generate_examples=False,
+    200: ResponseSpec(bytes, description="The file, as CSV or XLSX", generate_examples=False,
                       media_type=CSV)
 }  # fmt: skip
 
@@ -58,7 +58,7 @@ class ExportRequest(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
 
 
 @post("/api/v1/exports/{what:str}", tags=["exports"], opt={"right": Right.STATE}, status_code=200,
-      summary="conflicts, waiting, dead, corrections, journal, links or users",
+      summary="Export conflicts, waiting, dead, corrections, journal, links or users",
       responses=_FILE | PROBLEMS)  # fmt: skip
 async def export(
     request: WebRequest, ports: Ports, what: FromPath[str], data: JSONBody[ExportRequest]

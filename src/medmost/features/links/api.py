@@ -43,23 +43,23 @@ class PaperLinks(msgspec.Struct, forbid_unknown_fields=True):
 async def links(
     ports: Ports,
     after: Annotated[
-        int | None, QueryParameter(ge=0, le=2**53, description="Behind this id: the last one had")
+        int | None, QueryParameter(ge=0, le=2**53, description="Only links after this ID")
     ] = None,
     limit: Annotated[
-        int | None, QueryParameter(ge=1, le=_PART, description="So many at most; 50 with `after`")
+        int | None, QueryParameter(ge=1, le=_PART, description="Page size; 50 with `after`")
     ] = None,
     state_: Annotated[str | None, QueryParameter(name="state", pattern=f"^({'|'.join(STATES)})$")] = None,
     clinic: Annotated[
-        str | None, QueryParameter(max_length=100, description="Only of patients of this clinic: an OID")
+        str | None, QueryParameter(max_length=100, description="Only patients of the clinic with this OID")
     ] = None,
     patient: Annotated[
-        int | None, QueryParameter(ge=0, le=2**53, description="The id of a link: only of the same person")
+        int | None, QueryParameter(ge=0, le=2**53, description="A link ID: only that patient's links")
     ] = None,
     since: Annotated[
-        float | None, QueryParameter(ge=0, le=1e12, description="Not older than this, seconds since 1970")
+        float | None, QueryParameter(ge=0, le=1e12, description="Only links since this Unix timestamp")
     ] = None,
     before: Annotated[
-        float | None, QueryParameter(ge=0, le=1e12, description="Older than this, seconds since 1970")
+        float | None, QueryParameter(ge=0, le=1e12, description="Only links before this Unix timestamp")
     ] = None,
 ) -> Response[Any]:
     """All of them, or a page where `after` or `limit` is given."""

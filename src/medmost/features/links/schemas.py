@@ -30,7 +30,7 @@ class Link(Struct):
 
 @operation("link.list", Right.LINKS)
 class ListLinks(Request[list[Link]]):
-    """Links, oldest first; numbers are masked
+    """List links, oldest first, with masked numbers
 
     `patient`: the id of a link; only those of the same person. `clinic`: the OID of the patient's clinic.
     `since`, `before`: when they were made, seconds since 1970.
@@ -48,7 +48,7 @@ class ListLinks(Request[list[Link]]):
 
 @operation("link.find", Right.LINKS)
 class FindLinks(Request[list[Link]]):
-    """Links of a person, ended ones too
+    """Find a patient's links, including ended ones
 
     `text`: the number of a policy, a former one too, a SNILS, or an ЕСИА account.
     """
@@ -88,7 +88,7 @@ class Linked(Struct):
 
 @operation("link.import", Right.LINKS)
 class ImportLinks(WriteOperation[Linked]):
-    """Link on consents given on paper
+    """Link policies from paper consents
 
     `again`: rows that are linked just so already are no trouble, so that an import that was cut off is simply
     repeated. `deliver`: sends what can be sent before it answers. `dry_run`: links nothing. `wait`: rows that
@@ -115,7 +115,7 @@ class Followed(Struct):
 
 @operation("link.follow", Right.WORK)
 class FollowLink(WriteOperation[Followed]):
-    """Say whose new policy this is: the link of the same person follows to it"""
+    """Decide whether a new policy belongs to the linked patient"""
 
     pair: int
     same: bool

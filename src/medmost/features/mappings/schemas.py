@@ -23,14 +23,14 @@ class KindTable(Struct, frozen=True):
 
 @operation("mapping.tables", Right.STATE)
 class ShowTables(Request[list[KindTable]]):
-    """The tables at work, as people read them"""
+    """Get the active field mappings as tables"""
 
     lang: Literal["ru", "en"] = "ru"
 
 
 @operation("mapping.try", Right.STATE)
 class TryMapping(Request[Tried]):
-    """A record of one's own through the mapping
+    """Test a mapping with a record
 
     `text`: the document as it was written, for the lines of problems.
     """
@@ -80,7 +80,7 @@ class KindDifference(Struct, kw_only=True):
 
 @operation("mapping.diff", Right.STATE)
 class DiffMappings(Request[list[KindDifference]]):
-    """Changed mappings that wait, and what they would change
+    """List pending mapping changes and their effects
 
     `other`: a folder of mappings to compare those at work with, instead.
     """
@@ -97,7 +97,7 @@ class Applied(Struct):
 
 @operation("mapping.apply", Right.SETTINGS)
 class ApplyMappings(WriteOperation[Applied]):
-    """Agree with changed mappings
+    """Approve mapping changes
 
     Without a kind: with every one that waits.
     """
@@ -114,7 +114,7 @@ class Crosswalk(Struct):
 
 @operation("mapping.amend", Right.SETTINGS)
 class AmendMapping(WriteOperation[Applied], kw_only=True):
-    """Propose a change of a mapping without its file
+    """Propose a mapping change without editing files
 
     With `means`, a code: the other system writes `means` for what this one writes as `value`. Where the
     dictionary has neither, both are a new code; a new state of a field that only moves forward comes
@@ -135,14 +135,14 @@ class AmendMapping(WriteOperation[Applied], kw_only=True):
 
 @operation("mapping.reject", Right.SETTINGS)
 class RejectMapping(WriteOperation[Applied]):
-    """Take back what was changed without the file and waits for agreement"""
+    """Reject a proposed mapping change"""
 
     kind: str
 
 
 @operation("mapping.crosswalk", Right.STATE)
 class ShowCrosswalk(Request[Crosswalk]):
-    """Who uses a table of codes, and what it lacks"""
+    """Get a crosswalk's fields and missing codes"""
 
     name: str
 
@@ -161,7 +161,7 @@ class CodeTable(Struct):
 
 @operation("mapping.crosswalks", Right.STATE)
 class ListCrosswalks(Request[list[CodeTable]]):
-    """Every table of codes, and codes met that it lacks"""
+    """List crosswalks and their missing codes"""
 
     def exit_code(self, answer: list[CodeTable]) -> int:
         return 1 if any(table.unknown for table in answer) else 0
@@ -193,7 +193,7 @@ class Drifted(Struct):
 
 @operation("mapping.drift", Right.STATE)
 class ShowDrift(Request[Drifted]):
-    """What has changed in the shape of records"""
+    """List detected format changes"""
 
     def exit_code(self, answer: Drifted) -> int:
         return 1 if any(finding.risk == "breaking" for finding in answer.findings) else 0
@@ -201,6 +201,6 @@ class ShowDrift(Request[Drifted]):
 
 @operation("mapping.drift.end", Right.SETTINGS)
 class EndDrift(WriteOperation[dict[str, list[int]]]):
-    """A finding is over"""
+    """Close a format change"""
 
     ids: list[int]

@@ -149,10 +149,10 @@ configuration:
     MM-SMEV-STATUS:
       en:
         - A status has no event code.
-        - Add the code to [`event-status.csv`](requests.md#sources-and-assumptions), then run `medmost pairs release`.
+        - Add the code to [`event-status.csv`](federal.md#smev-assumptions), then run `medmost pairs release`.
       ru:
         - Для статуса не задан код события.
-        - Добавьте код в [`event-status.csv`](requests.md#источники-и-допущения) и выполните `medmost pairs release`.
+        - Добавьте код в [`event-status.csv`](federal.md#допущения-для-смэв) и выполните `medmost pairs release`.
     MM-SMEV-TABLE:
       en:
         - '`event-status.csv` cannot be read.'
@@ -463,10 +463,10 @@ commands:
     MM-CLI-STATE:
       en:
         - The command does not support this database type (SQLite or PostgreSQL).
-        - See [PostgreSQL](postgresql.md).
+        - See [PostgreSQL](scaling.md#postgresql).
       ru:
         - Команда не работает с базой данных этого типа (SQLite или PostgreSQL).
-        - См. [PostgreSQL](postgresql.md).
+        - См. [PostgreSQL](scaling.md#postgresql).
 
 rollout:
   title:
@@ -595,10 +595,10 @@ rollout:
     MM-GATE-SHUT:
       en:
         - The data type does not satisfy the promotion criteria yet.
-        - The message lists the failed [criteria](going-live.md#promotion-criteria).
+        - The message lists the failed [criteria](reports.md#promotion-criteria).
       ru:
-        - Для типа данных ещё не выполнены условия перехода.
-        - Невыполненные [условия](going-live.md#условия-перехода) перечислены в сообщении.
+        - Для типа данных ещё не выполнены критерии перехода.
+        - Невыполненные [условия](reports.md#критерии-перехода) перечислены в сообщении.
     MM-GATE-STEP:
       en:
         - The rollout percentage must increase one step at a time.
@@ -755,17 +755,17 @@ linking:
     MM-LINK-SUSPENDED:
       en:
         - a link is suspended, or a confirmation cannot resume it
-        - '[suspended links](linking.md#suspended-links)'
+        - '[suspended links](consent-rules.md#suspended-links)'
       ru:
         - подключение приостановлено, или подтверждение не может его возобновить
-        - '[приостановленные подключения](linking.md#приостановленные-подключения)'
+        - '[приостановленные подключения](consent-rules.md#приостановленные-подключения)'
     MM-LINK-AGE:
       en:
         - the patient is too young to consent, or too old for a representative's consent
-        - '[obtain the right person''s consent](linking.md#age-and-death)'
+        - '[obtain the right person''s consent](consent-rules.md#age-and-death)'
       ru:
         - пациент слишком мал для собственного согласия или слишком взрослый для согласия представителя
-        - '[получите нужное согласие](linking.md#возраст-и-смерть)'
+        - '[получите нужное согласие](consent-rules.md#возраст-и-смерть)'
     MM-LINK-BASIS:
       en:
         - "The consent states no legal basis for processing that continues after a withdrawal."
@@ -839,10 +839,10 @@ linking:
     MM-LINK-NUMBER-REUSED:
       en:
         - a policy number has passed to another patient, and the records under it are held
-        - '[have the clinic correct the records](linking.md#who-a-link-belongs-to)'
+        - '[have the clinic correct the records](consent-rules.md#who-a-link-belongs-to)'
       ru:
         - номер полиса перешёл к другому пациенту, записи под ним задержаны
-        - '[попросите клинику исправить записи](linking.md#кому-принадлежит-подключение)'
+        - '[попросите клинику исправить записи](consent-rules.md#кому-принадлежит-подключение)'
     MM-LINK-POLICY-DROPPED:
       en:
         - a link no longer covers an additional policy, because it may be another patient's
@@ -918,14 +918,14 @@ conflicts:
         - Select *Restore a previous value* on the conflict's page.
       ru:
         - Решение уже отправлено, отменить его нельзя.
-        - Нажмите «Вернуть прежнее значение» на странице конфликта.
+        - Нажмите «Восстановить прежнее значение» на странице конфликта.
     MM-RECORD-TAKEN:
       en:
         - The record is assigned to another user.
         - Contact that user, or select *Take over* and then decide.
       ru:
         - Запись взял в работу другой пользователь.
-        - Свяжитесь с ним или нажмите «Взять себе» и примите решение.
+        - Свяжитесь с ним или нажмите «Назначить себе» и примите решение.
     MM-CONFLICT-FIELD:
       en:
         - The conflict concerns another field or the entire record.
@@ -1019,10 +1019,10 @@ documents:
     MM-DOC-CONSENT:
       en:
         - The document's file is unavailable because the patient withdrew consent.
-        - No action is required. A new consent [restores access](documents.md#withdrawn-consent).
+        - No action is required. A new consent [restores access](federal.md#withdrawn-consent).
       ru:
         - Файл документа недоступен, так как пациент отозвал согласие.
-        - Действий не требуется. Новое согласие [восстановит доступ](documents.md#отозванное-согласие).
+        - Действий не требуется. Новое согласие [восстановит доступ](federal.md#отозванное-согласие).
     MM-DOC-EDITION:
       en:
         - The edition has no template, or REMD no longer accepts it.
@@ -1040,10 +1040,10 @@ documents:
     MM-DOC-FILE:
       en:
         - A document from EMIAS is not a structured medical document (SEMD), or its edition has no template.
-        - Fix the document in EMIAS, or add the [edition](documents.md#templates).
+        - Fix the document in EMIAS, or add the [edition](federal.md#templates).
       ru:
         - Документ из ЕМИАС не является СЭМД, или для его редакции нет шаблона.
-        - Исправьте документ в ЕМИАС или добавьте [редакцию](documents.md#шаблоны).
+        - Исправьте документ в ЕМИАС или добавьте [редакцию](federal.md#шаблоны).
     MM-DOC-FIELD:
       en:
         - A value that the document requires is missing, or a code is not in the dictionary.
@@ -1096,10 +1096,10 @@ documents:
     MM-DOC-TEMPLATE:
       en:
         - The document template is invalid.
-        - Fix the reported file in `documents/`. See [Templates](documents.md#templates).
+        - Fix the reported file in `documents/`. See [Templates](federal.md#templates).
       ru:
         - Ошибка в шаблоне документа.
-        - Исправьте указанный файл в `documents/`. См. [«Шаблоны»](documents.md#шаблоны).
+        - Исправьте указанный файл в `documents/`. См. [«Шаблоны»](federal.md#шаблоны).
     MM-REMD-LATER:
       en:
         - REMD temporarily cannot accept the document.
@@ -1138,10 +1138,10 @@ documents:
     MM-REMD-CONTENT:
       en:
         - REMD found an error in the document.
-        - Fix the record, [template](documents.md#templates) or dictionary that REMD's message identifies.
+        - Fix the record, [template](federal.md#templates) or dictionary that REMD's message identifies.
       ru:
         - РЭМД обнаружил ошибку в документе.
-        - Исправьте запись, [шаблон](documents.md#шаблоны) или справочник по тексту отказа.
+        - Исправьте запись, [шаблон](federal.md#шаблоны) или справочник по тексту отказа.
     MM-REMD-VERSION:
       en:
         - REMD already has a different document with this version number.
@@ -1179,24 +1179,24 @@ database:
     MM-STATE-DAMAGED:
       en:
         - The database or a stored record is corrupted.
-        - '[Restore the database](recovery.md#8-the-state-is-damaged-or-lost).'
+        - '[Restore the database](recovery.md#the-database-is-damaged-or-lost).'
       ru:
         - Повреждена база данных или запись в ней.
-        - '[Восстановите базу данных](recovery.md#8-база-состояния-повреждена-или-потеряна).'
+        - '[Восстановите базу данных](recovery.md#база-данных-повреждена-или-потеряна).'
     MM-STATE-WRITE:
       en:
         - The database cannot be read or written.
-        - Follow the message, which gives the file, its owner and a `chown` command. Also check for a [full disk](recovery.md#12-the-disk-is-full).
+        - Follow the message, which gives the file, its owner and a `chown` command. Also check for a [full disk](recovery.md#medmost-does-not-start).
       ru:
         - Ошибка чтения или записи базы данных.
-        - 'Следуйте сообщению: в нём указаны файл, его владелец и команда `chown`. Проверьте также [место на диске](recovery.md#12-кончилось-место-на-диске).'
+        - 'Следуйте сообщению: в нём указаны файл, его владелец и команда `chown`. Проверьте также [место на диске](recovery.md#medmost-не-запускается).'
     MM-STATE-NEWER:
       en:
         - A newer version of medmost created or upgraded the database.
-        - Upgrade medmost, or [roll back](deployment.md#backup-restore-upgrade-and-rollback) to the backup from before the upgrade.
+        - Upgrade medmost, or [roll back](backup.md) to the backup from before the upgrade.
       ru:
         - База данных создана или обновлена более новой версией medmost.
-        - Обновите medmost или выполните [откат](deployment.md#резервное-копирование-восстановление-обновление-и-откат) к резервной копии, созданной до обновления.
+        - Обновите medmost или выполните [откат](backup.md) к резервной копии, созданной до обновления.
     MM-STATE-BACKUP:
       en:
         - The backup cannot be written.
@@ -1235,10 +1235,10 @@ database:
     MM-STATE-ROLLBACK:
       en:
         - After a reconnect, the PostgreSQL server is a different one or is missing the latest commits.
-        - A running service recovers by itself and triggers a safety stop. Follow the [database rollback procedure](recovery.md#16-the-database-went-back-in-time).
+        - A running service recovers by itself and triggers a safety stop. Follow the [database rollback procedure](recovery.md#the-database-was-rolled-back).
       ru:
         - После переподключения сервер PostgreSQL оказался другим или без последних транзакций.
-        - Работающий сервис сам выполнит восстановление и включит защитную остановку. Действуйте по [инструкции](recovery.md#16-база-вернулась-в-прошлое).
+        - Работающий сервис сам выполнит восстановление и включит защитную остановку. Действуйте по [инструкции](recovery.md#база-данных-потеряла-последние-транзакции).
     MM-STATE-ENCODING:
       en:
         - The PostgreSQL database encoding is not UTF8.
@@ -1263,10 +1263,10 @@ database:
     MM-STATE-DUMP:
       en:
         - medmost does not back up or restore a PostgreSQL database.
-        - Use [`pg_dump` and `pg_restore`](postgresql.md).
+        - Use [`pg_dump` and `pg_restore`](scaling.md#postgresql).
       ru:
         - medmost не создаёт и не восстанавливает резервные копии PostgreSQL.
-        - Используйте [`pg_dump` и `pg_restore`](postgresql.md).
+        - Используйте [`pg_dump` и `pg_restore`](scaling.md#postgresql).
     MM-STATE-MOVE:
       en:
         - 'The database cannot be moved: the target is not empty, or the copy failed verification.'
@@ -1284,10 +1284,10 @@ database:
     MM-KEY-OTHER:
       en:
         - The database is encrypted with another key.
-        - '[Restore the key](recovery.md#9-the-key-file-is-lost-or-another-one).'
+        - '[Restore the key](recovery.md#medmost-does-not-start).'
       ru:
         - База данных зашифрована другим ключом.
-        - '[Восстановите ключ](recovery.md#9-файл-ключа-потерян-или-подменён).'
+        - '[Восстановите ключ](recovery.md#medmost-не-запускается).'
     MM-KEY-FILE:
       en:
         - The key file cannot be replaced, or the key is not stored in a file.
@@ -1319,10 +1319,10 @@ database:
     MM-KEY-AWAY:
       en:
         - The key service is not responding or is sealed.
-        - '[Restore the service](security.md#a-key-in-vault-or-on-a-token). `medmost run` waits for it.'
+        - '[Restore the service](keys.md#a-key-in-vault-or-on-a-token). `medmost run` waits for it.'
       ru:
         - Хранилище ключей не отвечает или запечатано (sealed).
-        - '[Восстановите его работу](security.md#ключ-в-vault-или-на-токене). `medmost run` дождётся этого.'
+        - '[Восстановите его работу](keys.md#ключ-в-vault-или-на-токене). `medmost run` дождётся этого.'
     MM-JOURNAL-UNSIGNED:
       en:
         - No key is configured for signing journal checkpoints.
@@ -1354,10 +1354,10 @@ database:
     MM-KEY-PEOPLE:
       en:
         - The patient key file (`state.people`) is missing, corrupted or from another database.
-        - '[Restore the file](recovery.md#9-the-key-file-is-lost-or-another-one).'
+        - '[Restore the file](recovery.md#medmost-does-not-start).'
       ru:
         - Файл ключей пациентов (`state.people`) отсутствует, повреждён или относится к другой базе.
-        - '[Восстановите файл](recovery.md#9-файл-ключа-потерян-или-подменён).'
+        - '[Восстановите файл](recovery.md#medmost-не-запускается).'
     MM-KEY-READONLY:
       en:
         - An erased patient's key cannot be removed from the patient key file.
@@ -1402,10 +1402,10 @@ broker:
     MM-QUEUE-LOST:
       en:
         - The broker is not responding. Deliveries continue directly from the database.
-        - Restore the broker. See [Broker outages](brokers.md#broker-outages).
+        - Restore the broker. See [Broker outages](scaling.md#broker-outages).
       ru:
         - Брокер не отвечает. Доставка продолжается напрямую из базы данных.
-        - Восстановите работу брокера. См. [«Сбои брокера»](brokers.md#сбои-брокера).
+        - Восстановите работу брокера. См. [«Сбои брокера»](scaling.md#сбои-брокера).
     MM-QUEUE-ACCESS:
       en:
         - The broker rejected the user name or password.
@@ -1450,10 +1450,10 @@ systems:
     MM-SYS-UNREACHABLE:
       en:
         - The connection failed. The request was not sent.
-        - medmost retries automatically. See [System outages](recovery.md#1-a-system-is-down).
+        - medmost retries automatically. See [System outages](recovery.md#a-system-is-down).
       ru:
         - Не удалось установить соединение. Запрос не отправлен.
-        - Запрос будет повторён автоматически. См. [«Система недоступна»](recovery.md#1-система-не-отвечает).
+        - Запрос будет повторён автоматически. См. [«Система недоступна»](recovery.md#система-недоступна).
     MM-SYS-CERTIFICATE:
       en:
         - 'The server''s certificate is invalid: its issuer is unknown, the host name does not match, or the certificate has expired.'
@@ -1485,10 +1485,10 @@ systems:
     MM-SYS-DOWN:
       en:
         - The system is not responding or returns 5xx errors.
-        - medmost retries automatically. See [System outages](recovery.md#1-a-system-is-down).
+        - medmost retries automatically. See [System outages](recovery.md#a-system-is-down).
       ru:
         - Система не отвечает или возвращает ошибки 5xx.
-        - Запрос будет повторён автоматически. См. [«Система недоступна»](recovery.md#1-система-не-отвечает).
+        - Запрос будет повторён автоматически. См. [«Система недоступна»](recovery.md#система-недоступна).
     MM-SYS-LOST:
       en:
         - No complete response was received. The request may have been applied.
@@ -1524,34 +1524,48 @@ systems:
       ru:
         - Система просит повторить один запрос позже. Остальные запросы выполняются.
         - Запрос будет повторён автоматически.
+    MM-SYS-SIZE:
+      en:
+        - A response is larger than the [limit](limits.md), and a smaller page does not help. The message contains the size.
+        - Find the oversized records in the system, or ask its administrator to honor the page size.
+      ru:
+        - Ответ больше [допустимого](limits.md), и уменьшение страницы не помогает. Размер указан в сообщении.
+        - Найдите в системе слишком большие записи или попросите её администратора учитывать размер страницы.
+    MM-INTERNAL:
+      en:
+        - An internal error interrupted one list, read or webhook. It is retried, and other work continues.
+        - Send the log line that contains this code to support.
+      ru:
+        - Внутренняя ошибка прервала чтение одного списка, записи или обработку вебхука. Операция будет повторена, остальная работа продолжается.
+        - Передайте в поддержку строку журнала работы с этим кодом.
     MM-SYS-PAGE:
       en:
         - 'The response is invalid: HTML, truncated data or the wrong page. The polling cycle stopped without advancing the cursor.'
-        - See [System outages](recovery.md#1-a-system-is-down).
+        - See [System outages](recovery.md#a-system-is-down).
       ru:
         - 'Некорректный ответ: HTML, обрезанные данные или не та страница. Цикл опроса прерван, курсор не сдвинут.'
-        - См. [«Система недоступна»](recovery.md#1-система-не-отвечает).
+        - См. [«Система недоступна»](recovery.md#система-недоступна).
     MM-SYS-TOKEN:
       en:
         - The system rejected a newly issued token.
-        - See [Rejected tokens and certificates](recovery.md#2-a-token-or-certificate-is-refused).
+        - See [Rejected tokens and certificates](recovery.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отклонила только что выданный токен.
-        - См. [«Токен или сертификат отклонён»](recovery.md#2-токен-или-сертификат-не-принят).
+        - См. [«Токен или сертификат отклонён»](recovery.md#истёк-сертификат-или-не-принят-токен).
     MM-SYS-CREDENTIALS:
       en:
         - The system rejected medmost's credentials.
-        - See [Rejected tokens and certificates](recovery.md#2-a-token-or-certificate-is-refused).
+        - See [Rejected tokens and certificates](recovery.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отклонила учётные данные medmost.
-        - См. [«Токен или сертификат отклонён»](recovery.md#2-токен-или-сертификат-не-принят).
+        - См. [«Токен или сертификат отклонён»](recovery.md#истёк-сертификат-или-не-принят-токен).
     MM-SYS-DENIED:
       en:
         - The system denied access.
-        - Usually you must contact the system's operator. See [Rejected tokens and certificates](recovery.md#2-a-token-or-certificate-is-refused).
+        - Usually you must contact the system's operator. See [Rejected tokens and certificates](recovery.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отказала в доступе.
-        - Обычно требуется обращение к оператору системы. См. [«Токен или сертификат отклонён»](recovery.md#2-токен-или-сертификат-не-принят).
+        - Обычно требуется обращение к оператору системы. См. [«Токен или сертификат отклонён»](recovery.md#истёк-сертификат-или-не-принят-токен).
     MM-SYS-ENVIRONMENT:
       en:
         - The system reports a different environment than the configured one, such as a simulator instead of production.
@@ -1576,10 +1590,10 @@ systems:
     MM-SYS-REFUSED:
       en:
         - The system permanently rejected the request.
-        - See [Rejected records](recovery.md#3-a-record-is-refused).
+        - See [Rejected records](recovery.md#a-record-is-rejected).
       ru:
         - Система окончательно отклонила запрос.
-        - См. [«Система отклонила запись»](recovery.md#3-система-отказала-в-записи).
+        - См. [«Система отклонила запись»](recovery.md#система-отклонила-запись).
 
 records:
   title:
@@ -1589,66 +1603,94 @@ records:
     MM-CONFLICT:
       en:
         - Both systems changed the same field.
-        - See [Conflicts](recovery.md#5-a-conflict).
+        - See [Conflicts](recovery.md#both-systems-changed-a-record).
       ru:
         - Одно и то же поле изменено в обеих системах.
-        - См. [«Конфликты»](recovery.md#5-противоречие).
+        - См. [«Конфликты»](recovery.md#запись-изменена-в-обеих-системах).
+    MM-RECORD-SIZE:
+      en:
+        - A record is larger than the [limit](limits.md). It is listed as invalid, with its size.
+        - Reduce the record in the source system.
+      ru:
+        - Запись больше [допустимого размера](limits.md). Она показана среди некорректных записей с указанием размера.
+        - Уменьшите запись в исходной системе.
+    MM-RECORD-DEPTH:
+      en:
+        - A record is nested deeper than the [limit](limits.md). It is listed as invalid.
+        - Correct the record in the source system.
+      ru:
+        - Вложенность записи больше [допустимой](limits.md). Она показана среди некорректных записей.
+        - Исправьте запись в исходной системе.
+    MM-RECORD-JSON:
+      en:
+        - A record contains a value that JSON does not allow, such as an unpaired surrogate. It is listed as invalid.
+        - Correct the record in the source system.
+      ru:
+        - Запись содержит недопустимое для JSON значение, например непарный суррогат. Она показана среди некорректных записей.
+        - Исправьте запись в исходной системе.
+    MM-RECORD-FAILED:
+      en:
+        - An internal error occurred while one record was processed. A received record is listed as invalid, and a delivery becomes a dead letter.
+        - Send the log line that contains this code to support. After the fix, run `medmost audit --repair` or `medmost dead retry`.
+      ru:
+        - Внутренняя ошибка при обработке одной записи. Полученная запись показана среди некорректных, а отправка — среди недоставленных.
+        - Передайте в поддержку строку журнала работы с этим кодом. После исправления выполните `medmost audit --repair` или `medmost dead retry`.
     MM-INVALID:
       en:
         - A record is invalid according to its field mapping.
-        - See [Invalid records](recovery.md#4-a-record-is-invalid).
+        - See [Invalid records](recovery.md#a-record-is-invalid).
       ru:
         - Запись не соответствует сопоставлению полей.
-        - См. [«Ошибка в данных»](recovery.md#4-запись-не-подходит-к-таблице-полей).
+        - См. [«Ошибка в данных»](recovery.md#ошибка-в-данных-записи).
     MM-REFUSED:
       en:
         - A system rejected a record.
-        - See [Rejected records](recovery.md#3-a-record-is-refused).
+        - See [Rejected records](recovery.md#a-record-is-rejected).
       ru:
         - Система отклонила запись.
-        - См. [«Система отклонила запись»](recovery.md#3-система-отказала-в-записи).
+        - См. [«Система отклонила запись»](recovery.md#система-отклонила-запись).
     MM-TWIN:
       en:
         - A record cannot be created because a record of another pair has the same key.
-        - This usually clears within a few minutes. See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+        - This usually clears within a few minutes. See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
       ru:
         - 'Запись нельзя создать: её ключ занят записью другой пары.'
-        - Обычно это проходит за несколько минут. См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+        - Обычно это проходит за несколько минут. См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
     MM-DUPLICATE:
       en:
         - A system has duplicate records with the same key.
-        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
       ru:
         - В системе есть дубли — записи с одинаковым ключом.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
     MM-IDENTITY:
       en:
         - A policy's two records may describe different patients. The pair needs review.
-        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
       ru:
         - Записи полиса в двух системах могут относиться к разным людям. Пара требует проверки.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
     MM-PATIENT-CORRECTED:
       en:
         - A system reassigned a record to another patient. medmost removes it from the previous patient and creates it for the correct one.
-        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
       ru:
         - Система отнесла запись к другому пациенту. medmost удаляет её у прежнего пациента и создаёт у нового.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
     MM-NEW-POLICY:
       en:
         - A policy may be a linked citizen's new policy. An operator must confirm its holder.
-        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
       ru:
         - Возможно, это новый полис подключённого гражданина. Владельца должен подтвердить оператор.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
     MM-OTHER-PERSON:
       en:
         - A system returned another patient's data. The pair is quarantined.
-        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
       ru:
         - Система вернула данные другого пациента. Пара помещена в карантин.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
     MM-DELIVERY-DEAD:
       en:
         - A change was not delivered within 72 hours.
@@ -1666,101 +1708,101 @@ records:
     MM-BRAKE-DELETES:
       en:
         - Too many records were deleted in one polling cycle.
-        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+        - See [Safety stops](recovery.md#a-safety-stop-is-on).
       ru:
         - За один цикл опроса удалено слишком много записей.
-        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
     MM-BRAKE-CHANGES:
       en:
         - Too many existing records changed in one polling cycle.
-        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+        - See [Safety stops](recovery.md#a-safety-stop-is-on).
       ru:
         - За один цикл опроса изменилось слишком много существующих записей.
-        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
     MM-BRAKE-EMPTY:
       en:
         - A system returned an empty list, or fewer than half of the known records.
-        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+        - See [Safety stops](recovery.md#a-safety-stop-is-on).
       ru:
         - Система вернула пустой список или меньше половины известных записей.
-        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
     MM-BRAKE-CANARY:
       en:
         - A system's canary record is missing or has changed.
-        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+        - See [Safety stops](recovery.md#a-safety-stop-is-on).
       ru:
         - Контрольная запись системы исчезла или изменилась.
-        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
     MM-BRAKE-VERSIONS:
       en:
         - Record versions decreased, which indicates that the system was restored from a backup.
-        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+        - See [Safety stops](recovery.md#a-safety-stop-is-on).
       ru:
         - 'Номера версий записей уменьшились: система восстановлена из резервной копии.'
-        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
     MM-BRAKE-ROLLBACK:
       en:
         - medmost's database may have lost its latest commits.
-        - Follow the [database rollback procedure](recovery.md#16-the-database-went-back-in-time).
+        - Follow the [database rollback procedure](recovery.md#the-database-was-rolled-back).
       ru:
         - База данных medmost могла потерять последние транзакции.
-        - Выполните [действия при откате базы данных](recovery.md#16-база-вернулась-в-прошлое).
+        - Выполните [действия при откате базы данных](recovery.md#база-данных-потеряла-последние-транзакции).
     MM-DRIFT-RENAMED:
       en:
         - A system renamed a field.
-        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+        - See [Format changes](recovery.md#the-record-format-has-changed).
       ru:
         - В системе переименовано поле.
-        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
     MM-DRIFT-LOST:
       en:
         - A system no longer returns a field.
-        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+        - See [Format changes](recovery.md#the-record-format-has-changed).
       ru:
         - Система перестала возвращать поле.
-        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
     MM-DRIFT-RETYPED:
       en:
         - The type of a field's values has changed.
-        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+        - See [Format changes](recovery.md#the-record-format-has-changed).
       ru:
         - Изменился тип значений поля.
-        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
     MM-DRIFT-FORMAT:
       en:
         - The format of a field's values has changed.
-        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+        - See [Format changes](recovery.md#the-record-format-has-changed).
       ru:
         - Изменился формат значений поля.
-        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
     MM-DRIFT-CODE:
       en:
         - A field contains new codes.
-        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+        - See [Format changes](recovery.md#the-record-format-has-changed).
       ru:
         - В поле появились новые коды.
-        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
     MM-GATE-BACK:
       en:
         - The data type returned to double entry or shadow because medmost made errors.
-        - Review the errors with `medmost entries list`. See [returning to an earlier stage](going-live.md#automatic-rollback).
+        - Review the errors with `medmost entries list`. See [returning to an earlier stage](going-live.md#automatic-return-to-the-trial).
       ru:
         - Из-за ошибок medmost тип данных возвращён на двойной ввод или в теневой режим.
-        - Просмотрите ошибки командой `medmost entries list`. См. [возврат на предыдущий этап](going-live.md#автоматический-откат).
+        - Просмотрите ошибки командой `medmost entries list`. См. [возврат на предыдущий этап](going-live.md#автоматический-возврат-в-опытную-эксплуатацию).
     MM-BRAKE-MAPPING:
       en:
         - A data type's field mapping has changed.
-        - Run `medmost mapping diff`, then `medmost mapping apply`. See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+        - Run `medmost mapping diff`, then `medmost mapping apply`. See [Safety stops](recovery.md#a-safety-stop-is-on).
       ru:
         - Изменилось сопоставление полей типа данных.
-        - Выполните `medmost mapping diff`, затем `medmost mapping apply`. См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+        - Выполните `medmost mapping diff`, затем `medmost mapping apply`. См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
     MM-BRAKE-CHURN:
       en:
         - A field alternated between two values three times within a day.
-        - Choose the correct value. See [Conflicts](recovery.md#5-a-conflict).
+        - Choose the correct value. See [Conflicts](recovery.md#both-systems-changed-a-record).
       ru:
         - За сутки поле трижды переключилось между двумя значениями.
-        - Выберите верное значение. См. [«Конфликты»](recovery.md#5-противоречие).
+        - Выберите верное значение. См. [«Конфликты»](recovery.md#запись-изменена-в-обеих-системах).
     MM-BRAKE-ENVIRONMENT:
       en:
         - A system or the database belongs to another environment, such as the simulator instead of production.
@@ -1771,10 +1813,10 @@ records:
     MM-BRAKE-RULES:
       en:
         - A system's configured address, account or system file has changed.
-        - Verify that it is the same system. See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+        - Verify that it is the same system. See [Safety stops](recovery.md#a-safety-stop-is-on).
       ru:
         - В настройках изменились адрес, учётная запись или файл системы.
-        - Убедитесь, что это та же система. См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+        - Убедитесь, что это та же система. См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
 
 notifications:
   title:
@@ -1784,10 +1826,10 @@ notifications:
     MM-NTF-OUTAGE:
       en:
         - A system has been unreachable for longer than `notices.quiet`.
-        - See [System outages](recovery.md#1-a-system-is-down).
+        - See [System outages](recovery.md#a-system-is-down).
       ru:
         - Система недоступна дольше, чем задано в `notices.quiet`.
-        - См. [«Система недоступна»](recovery.md#1-система-не-отвечает).
+        - См. [«Система недоступна»](recovery.md#система-недоступна).
     MM-NTF-CLEAR:
       en:
         - The system is available again.
@@ -1798,31 +1840,31 @@ notifications:
     MM-NTF-TOKEN:
       en:
         - A system is denying access.
-        - See [Rejected tokens and certificates](recovery.md#2-a-token-or-certificate-is-refused).
+        - See [Rejected tokens and certificates](recovery.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отказывает в доступе.
-        - См. [«Токен или сертификат отклонён»](recovery.md#2-токен-или-сертификат-не-принят).
+        - См. [«Токен или сертификат отклонён»](recovery.md#истёк-сертификат-или-не-принят-токен).
     MM-NTF-REFUSED:
       en:
         - A system permanently rejected records. Sent at most once an hour for each data type and code.
-        - See [Rejected records](recovery.md#3-a-record-is-refused).
+        - See [Rejected records](recovery.md#a-record-is-rejected).
       ru:
         - Система окончательно отклонила записи. Отправляется не чаще раза в час для каждого типа данных и кода.
-        - См. [«Система отклонила запись»](recovery.md#3-система-отказала-в-записи).
+        - См. [«Система отклонила запись»](recovery.md#система-отклонила-запись).
     MM-NTF-DRIFT:
       en:
         - A record format has changed, and the affected field is held.
-        - See [Format changes](recovery.md#15-the-shape-of-records-has-changed).
+        - See [Format changes](recovery.md#the-record-format-has-changed).
       ru:
         - Изменился формат записей, передача поля приостановлена.
-        - См. [«Изменение формата записей»](recovery.md#15-формат-записей-изменился).
+        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
     MM-NTF-BRAKE:
       en:
         - A safety stop was triggered.
-        - See [Safety stops](recovery.md#7-a-safety-stop-is-on).
+        - See [Safety stops](recovery.md#a-safety-stop-is-on).
       ru:
         - Сработала защитная остановка.
-        - См. [«Защитная остановка»](recovery.md#7-сработала-защитная-остановка).
+        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
     MM-NTF-REGISTRY:
       en:
         - REMD does not accept an organization's documents.
@@ -1833,10 +1875,10 @@ notifications:
     MM-NTF-SECRET:
       en:
         - A key or password is nearing its maximum age.
-        - '[Rotate it](security.md#changing-other-secrets).'
+        - '[Rotate it](keys.md#changing-other-secrets).'
       ru:
         - Приближается срок смены ключа или пароля.
-        - '[Смените его](security.md#смена-остальных-секретов).'
+        - '[Смените его](keys.md#смена-остальных-секретов).'
     MM-NTF-STALE:
       en:
         - No polling cycle has completed for a data type for too long, although the system is responding.
@@ -1854,10 +1896,10 @@ notifications:
     MM-NTF-PAGE:
       en:
         - A system returns invalid responses.
-        - See [System outages](recovery.md#1-a-system-is-down).
+        - See [System outages](recovery.md#a-system-is-down).
       ru:
         - Система возвращает некорректные ответы.
-        - См. [«Система недоступна»](recovery.md#1-система-не-отвечает).
+        - См. [«Система недоступна»](recovery.md#система-недоступна).
     MM-NTF-CERTIFICATE:
       en:
         - The signing certificate is about to expire.
@@ -1868,17 +1910,17 @@ notifications:
     MM-NTF-STRANGER:
       en:
         - An existing record now contains another patient's data.
-        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
       ru:
         - В существующей записи оказались данные другого пациента.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
     MM-NTF-CORRECTED:
       en:
         - A system reassigned a record to another patient.
-        - See [Duplicates and patient mismatches](recovery.md#6-two-records-for-one-place-or-another-patient).
+        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
       ru:
         - Система отнесла запись к другому пациенту.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#6-две-записи-на-одно-место-или-другой-пациент).
+        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
     MM-NTF-DISPUTED:
       en:
         - "A citizen reported that a record is not theirs. It is hidden and is not sent."
@@ -1889,10 +1931,10 @@ notifications:
     MM-NTF-LINK:
       en:
         - links were suspended or stopped covering a policy
-        - '[suspended links](linking.md#suspended-links)'
+        - '[suspended links](consent-rules.md#suspended-links)'
       ru:
         - подключения приостановлены или перестали действовать для полиса
-        - '[приостановленные подключения](linking.md#приостановленные-подключения)'
+        - '[приостановленные подключения](consent-rules.md#приостановленные-подключения)'
     MM-NTF-ANCHOR:
       en:
         - A journal checkpoint could not be stored externally.
@@ -1903,10 +1945,10 @@ notifications:
     MM-NTF-CHECKPOINT:
       en:
         - The daily journal digest, sent to recipients who subscribed to it.
-        - Store it [outside medmost](security.md#verifying-the-journal).
+        - Store it [outside medmost](keys.md#verifying-the-journal).
       ru:
         - Ежедневный хеш журнала для подписанных на него получателей.
-        - Храните его [вне medmost](security.md#проверка-журнала-аудита).
+        - Храните его [вне medmost](keys.md#проверка-журнала-аудита).
     MM-NTF-INSURANCE:
       en:
         - FERZL and EMIAS have different data for some policies.
@@ -2070,31 +2112,31 @@ check:
     MM-CHECK-SECRET:
       en:
         - A key or password is nearing its maximum age.
-        - '[Rotate it](security.md#changing-other-secrets). No restart is required.'
+        - '[Rotate it](keys.md#changing-other-secrets). No restart is required.'
       ru:
         - Приближается срок смены ключа или пароля.
-        - '[Смените его](security.md#смена-остальных-секретов). Перезапуск не нужен.'
+        - '[Смените его](keys.md#смена-остальных-секретов). Перезапуск не нужен.'
     MM-CHECK-JOURNAL:
       en:
         - Whether journal checkpoints are stored externally.
-        - Configure the reported setting. See [Verifying the journal](security.md#verifying-the-journal).
+        - Configure the reported setting. See [Verifying the journal](keys.md#verifying-the-journal).
       ru:
         - Сохраняются ли контрольные точки журнала во внешнем хранилище.
-        - Задайте указанный параметр. См. [«Проверка журнала аудита»](security.md#проверка-журнала-аудита).
+        - Задайте указанный параметр. См. [«Проверка журнала аудита»](keys.md#проверка-журнала-аудита).
     MM-CHECK-PROMISE:
       en:
         - A guarantee that medmost cannot provide with this system.
-        - Take the limitation into account. See [missing system capabilities](systems.md#what-a-system-may-lack).
+        - Take the limitation into account. See [missing system capabilities](system-files.md#what-a-system-may-lack).
       ru:
         - Гарантия, которую medmost не может обеспечить с этой системой.
-        - Учитывайте это в работе. См. [ограничения систем](systems.md#чего-система-может-не-уметь).
+        - Учитывайте это в работе. См. [ограничения систем](system-files.md#чего-система-может-не-уметь).
     MM-CHECK-STANDBY:
       en:
         - Whether PostgreSQL has a synchronous standby.
-        - See [Failover](postgresql.md#failover).
+        - See [Failover](scaling.md#failover).
       ru:
         - Есть ли у PostgreSQL синхронная реплика.
-        - См. [«Переключение на реплику»](postgresql.md#переключение-на-реплику).
+        - См. [«Переключение на реплику»](scaling.md#переключение-на-реплику).
     MM-CHECK-ANSWER:
       en:
         - The system returned an unexpected response.
@@ -2174,10 +2216,10 @@ check:
         - Проверьте `url` в разделе `[gosuslugi.remd]`.
     MM-CHECK-EDITION:
       en:
-        - The portal hides a [document edition](documents.md#editions) from citizens, or no loaded dictionary specifies its visibility.
+        - The portal hides a [document edition](federal.md#editions) from citizens, or no loaded dictionary specifies its visibility.
         - Load the current dictionaries 11.1520 and 99.2.1253.
       ru:
-        - '[Редакция документов](documents.md#редакции) не видна гражданам на портале, или в загруженных справочниках нет сведений об этом.'
+        - '[Редакция документов](federal.md#редакции) не видна гражданам на портале, или в загруженных справочниках нет сведений об этом.'
         - Загрузите актуальные справочники 11.1520 и 99.2.1253.
     MM-CHECK-DEFAULTS:
       en:
@@ -2231,10 +2273,10 @@ check:
     MM-CHECK-WEBHOOKS:
       en:
         - The status of the webhook subscription.
-        - See [missing webhooks](recovery.md#13-webhooks-do-not-arrive).
+        - See [missing webhooks](recovery.md#changes-arrive-late).
       ru:
         - Состояние подписки на вебхуки.
-        - См. [«Вебхуки не приходят»](recovery.md#13-вебхуки-не-приходят).
+        - См. [«Вебхуки не приходят»](recovery.md#изменения-приходят-с-задержкой).
 
 console:
   title:
@@ -2244,10 +2286,10 @@ console:
     MM-WEB-FACTOR:
       en:
         - Your role requires a second factor, and you have not set one up.
-        - Set it up on the *My sign-in* page (`/own`).
+        - Set it up on the *My account* page (`/own`).
       ru:
         - Для вашей роли обязателен второй фактор, но он не настроен.
-        - Настройте его на странице «Мой вход» (`/own`).
+        - Настройте его на странице «Моя учётная запись» (`/own`).
     MM-WEB-REQUEST:
       en:
         - The request is malformed.
@@ -2272,10 +2314,10 @@ console:
     MM-WEB-FORBIDDEN:
       en:
         - Your role does not permit this action.
-        - See [Roles and permissions](console.md#roles-and-permissions).
+        - See [Roles and permissions](users.md#roles-and-permissions).
       ru:
         - У вашей роли нет прав на это действие.
-        - См. [«Роли и права»](console.md#роли-и-права).
+        - См. [«Роли и права»](users.md#роли-и-права).
     MM-WEB-ACT:
       en:
         - The page does not support this action.

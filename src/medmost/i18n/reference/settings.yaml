@@ -3,23 +3,23 @@
 # After a change, run `.venv/bin/python docs/build.py`.
 
 state.url:
-  en: 'The database: an SQLite file, relative to the configuration directory, or a [PostgreSQL](postgresql.md) server (`postgresql://USER@HOST/DATABASE`)'
-  ru: 'База данных: файл SQLite (путь от каталога настроек) или сервер [PostgreSQL](postgresql.md) (`postgresql://USER@HOST/DATABASE`)'
+  en: 'The database: an SQLite file, relative to the configuration directory, or a [PostgreSQL](scaling.md#postgresql) server (`postgresql://USER@HOST/DATABASE`)'
+  ru: 'База данных: файл SQLite (путь от каталога настроек) или сервер [PostgreSQL](scaling.md#postgresql) (`postgresql://USER@HOST/DATABASE`)'
 state.password:
   en: A reference to the PostgreSQL user's password. Not required with a client certificate (`?sslcert=…`) or a pgpass file
   ru: Ссылка на пароль пользователя PostgreSQL. Не нужна при входе по сертификату (`?sslcert=…`) или с файлом pgpass
 state.key:
-  en: 'A reference to the encryption key (32 bytes in base64): `file:…`, `env:…`, `command:…`, or `vault:…` or `pkcs11:…` for [Vault or a hardware token](security.md#a-key-in-vault-or-on-a-token)'
-  ru: 'Ссылка на ключ шифрования (32 байта в base64): `file:…`, `env:…`, `command:…`, а для [Vault или аппаратного токена](security.md#ключ-в-vault-или-на-токене) — `vault:…` или `pkcs11:…`'
+  en: 'A reference to the encryption key (32 bytes in base64): `file:…`, `env:…`, `command:…`, or `vault:…` or `pkcs11:…` for [Vault or a hardware token](keys.md#a-key-in-vault-or-on-a-token)'
+  ru: 'Ссылка на ключ шифрования (32 байта в base64): `file:…`, `env:…`, `command:…`, а для [Vault или аппаратного токена](keys.md#ключ-в-vault-или-на-токене) — `vault:…` или `pkcs11:…`'
 state.people:
   en: The patient key file, relative to the configuration directory. With SQLite, it is created automatically. With PostgreSQL, [you create it](security.md#erasing-a-patients-data)
   ru: Файл ключей пациентов (путь от каталога настроек). Для SQLite создаётся автоматически, для PostgreSQL — [вручную](security.md#уничтожение-данных-пациента)
 state.compact:
-  en: Compress record bodies in a PostgreSQL database that release 0.1.0 or 0.2.0 created. Set it after all processes have been upgraded, because those releases cannot open the database afterwards. Other databases are always compressed
-  ru: Сжимать содержимое записей в базе PostgreSQL, созданной версией 0.1.0 или 0.2.0. Включайте после обновления всех процессов, так как эти версии больше не смогут открыть базу. В остальных базах сжатие включено всегда
+  en: Compress record bodies in a PostgreSQL database that an older release created. Set it after all processes have been upgraded, because that release cannot open the database afterwards. Other databases are always compressed
+  ru: Сжимать содержимое записей в базе PostgreSQL, созданной более старой версией. Включайте после обновления всех процессов, так как эти версии больше не смогут открыть базу. В остальных базах сжатие включено всегда
 queue.url:
-  en: 'The [queue](brokers.md): `embedded:`, `amqp(s)://…` or `kafka(s)://…`. Can be a `file:` or `env:` reference'
-  ru: '[Очередь](brokers.md): `embedded:`, `amqp(s)://…` или `kafka(s)://…`. Допускается ссылка `file:` или `env:`'
+  en: 'The [queue](scaling.md#rabbitmq-and-kafka): `embedded:`, `amqp(s)://…` or `kafka(s)://…`. Can be a `file:` or `env:` reference'
+  ru: '[Очередь](scaling.md#rabbitmq-и-kafka): `embedded:`, `amqp(s)://…` или `kafka(s)://…`. Допускается ссылка `file:` или `env:`'
 queue.password:
   en: A reference to the password of the user in `queue.url`. The password can contain any characters
   ru: Ссылка на пароль пользователя из `queue.url`. Пароль может содержать любые символы
@@ -43,11 +43,11 @@ console.public_url:
   ru: Внешний адрес веб-консоли, на который системы отправляют вебхуки. Не может содержать путь
   default: {en: "the console's address", ru: "адрес веб-консоли"}
 console.trusted_proxies:
-  en: Addresses or networks of your [reverse proxies](deployment.md#reverse-proxy-and-tls). `X-Forwarded-For` from any other peer is ignored and logged.
+  en: Addresses or networks of your [reverse proxies](proxy.md). `X-Forwarded-For` from any other peer is ignored and logged.
   ru: Адреса или сети [обратных прокси](deployment.md). Заголовок `X-Forwarded-For` от других узлов игнорируется с записью в лог.
 console.api_approval:
-  en: Whether a second user must approve held deletions that an API token releases. If unset, approval is required unless the database was upgraded directly from 0.1.0
-  ru: Нужно ли подтверждение второго сотрудника, когда задержанные удаления разрешают по токену API. Если параметр не задан, подтверждение нужно всегда, кроме баз данных, обновлённых напрямую с версии 0.1.0
+  en: Whether a second user must approve held deletions that an API token releases. If unset, approval is required except in an upgraded database whose API clients never needed it
+  ru: Нужно ли подтверждение второго сотрудника, когда задержанные удаления разрешают по токену API. Если параметр не задан, подтверждение нужно всегда, кроме обновлённых баз данных, клиентам API которых оно не требовалось
 console.second_factor:
   en: The roles that require a [second factor](console.md), such as `["senior", "admin"]`. Users without one are prompted to set it up
   ru: Роли, для которых обязателен [второй фактор](console.md), например `["senior", "admin"]`. Пользователю без него предлагается его настроить
@@ -58,8 +58,8 @@ console.cards_an_hour:
   en: The number of different records that a user can open in an hour without giving a reason. 0 disables the limit
   ru: Сколько разных записей пользователь может открыть за час без указания причины. 0 снимает ограничение
 metrics.port:
-  en: The `/metrics` port of a [worker](deployment.md#monitoring) without a console. If unset, the worker uses `console.port`, unless a console on that machine needs it
-  ru: Порт `/metrics` для [процесса](deployment.md#мониторинг) без веб-консоли. Если не задан, используется `console.port`, пока он не нужен веб-консоли на том же сервере
+  en: The `/metrics` port of a [worker](monitoring.md#health-checks-and-metrics) without a console. If unset, the worker uses `console.port`, unless a console on that machine needs it
+  ru: Порт `/metrics` для [процесса](monitoring.md#проверки-состояния-и-метрики) без веб-консоли. Если не задан, используется `console.port`, пока он не нужен веб-консоли на том же сервере
 openid.issuer:
   en: The issuer URL (`https://…`) of your OpenID provider, for single sign-on. If empty, only local accounts can sign in
   ru: Адрес (issuer, `https://…`) провайдера OpenID для единого входа. Если не задан, доступны только локальные учётные записи
@@ -146,8 +146,8 @@ contacts.people.least:
   en: The minimum severity. `critical` includes only outages, denied access, safety stops, patient mismatches, low disk space and a certificate's last week
   ru: Минимальная важность. `critical` — только сбои, отказ в доступе, защитные остановки, данные другого пациента, нехватка места и последняя неделя действия сертификата
 stages:
-  en: A section that sets each data type's [stage](#stages) at the first start. After that, use `medmost stage set` or the console
-  ru: Раздел с [этапами](#этапы) типов данных для первого запуска. Затем этап меняется командой `medmost stage set` или в веб-консоли
+  en: A section that sets each data type's [stage](going-live.md#stages-and-approval) at the first start. After that, use `medmost stage set` or the console
+  ru: Раздел с [этапами](going-live.md#этапы-и-их-утверждение) типов данных для первого запуска. Затем этап меняется командой `medmost stage set` или в веб-консоли
   default: {en: "`observe`", ru: "`observe`"}
 legal.operator:
   en: The data controller's name and address, as stated in the citizen's consent. Citizens cannot link policies until it is set
@@ -156,8 +156,8 @@ legal.paper_recipients:
   en: 'The federal services that the paper consent form names as recipients: `remd`, `fer`, `smev3`, `ferzl`. If an enabled service is not listed, paper consents are reported as incomplete'
   ru: 'Федеральные сервисы, названные получателями в бумажном бланке согласия: `remd`, `fer`, `smev3`, `ferzl`. Если включённого сервиса нет в списке, бумажные согласия считаются неполными'
 legal.own_consent_age:
-  en: The minimum age at which a patient can consent; your lawyer must confirm it ([age](linking.md#age-and-death))
-  ru: Минимальный возраст собственного согласия пациента; его должен подтвердить юрист ([возраст](linking.md#возраст-и-смерть))
+  en: The minimum age at which a patient can consent; your lawyer must confirm it ([age](consent-rules.md#age-and-death))
+  ru: Минимальный возраст собственного согласия пациента; его должен подтвердить юрист ([возраст](consent-rules.md#возраст-и-смерть))
 legal.representation_end_age:
   en: The age at which a representative's consent ends; your lawyer must confirm it
   ru: Возраст, с которого не действует согласие представителя; его должен подтвердить юрист
@@ -229,8 +229,8 @@ secrets.days:
   en: The maximum age of API keys, passwords, tokens and webhook secrets, in days. `medmost check` and a notification warn 30 days in advance. `0` disables this
   ru: Срок смены ключей API, паролей, токенов и секретов вебхуков, в днях. За 30 дней предупреждают `medmost check` и уведомление. `0` отключает контроль
 journal.key:
-  en: 'A reference to the key that signs [journal checkpoints](security.md#verifying-the-journal): a PEM private key (`file:…`, `env:…`, `command:…`), `vault:…` or `pkcs11:…`'
-  ru: 'Ссылка на ключ подписи [контрольных точек журнала](security.md#проверка-журнала-аудита): закрытый ключ PEM (`file:…`, `env:…`, `command:…`), `vault:…` или `pkcs11:…`'
+  en: 'A reference to the key that signs [journal checkpoints](keys.md#verifying-the-journal): a PEM private key (`file:…`, `env:…`, `command:…`), `vault:…` or `pkcs11:…`'
+  ru: 'Ссылка на ключ подписи [контрольных точек журнала](keys.md#проверка-журнала-аудита): закрытый ключ PEM (`file:…`, `env:…`, `command:…`), `vault:…` или `pkcs11:…`'
 journal.file:
   en: A file on another machine to which each checkpoint is appended. The file must already exist
   ru: Файл на другом сервере, в который дописывается каждая контрольная точка. Его нужно создать заранее
@@ -266,7 +266,7 @@ audit.repair:
   ru: Исправлять ли автоматически расхождения, найденные плановой сверкой
 gate.profile:
   en: 'The set of [promotion criteria](going-live.md): `production`, or `demo` for the simulator'
-  ru: 'Набор [условий перехода](going-live.md): `production` или `demo` для стенда'
+  ru: 'Набор [критериев перехода](going-live.md): `production` или `demo` для стенда'
 gate.people:
   en: The number of users who must agree to a stage that allows more writes. `1` disables the second approval
   ru: Сколько пользователей нужно для перехода на этап, расширяющий запись. `1` отключает второе подтверждение
@@ -283,8 +283,8 @@ gate.sample_every:
   en: The interval between shadow samples, in seconds
   ru: Интервал между выборками теневого режима, в секундах
 gate.thresholds:
-  en: Overrides for the profile's [thresholds](going-live.md#promotion-criteria), such as `thresholds = {days = 14, evidence = 200}`
-  ru: Переопределение [порогов](going-live.md#условия-перехода) профиля, например `thresholds = {days = 14, evidence = 200}`
+  en: Overrides for the profile's [thresholds](reports.md#promotion-criteria), such as `thresholds = {days = 14, evidence = 200}`
+  ru: Переопределение [порогов](reports.md#критерии-перехода) профиля, например `thresholds = {days = 14, evidence = 200}`
 gate.critical:
   en: The fields to which the stricter error rate applies, such as `["birth_date", "starts_at"]`
   ru: Поля с более строгим порогом ошибок, например `["birth_date", "starts_at"]`
@@ -343,6 +343,7 @@ systems.*.canary:
 systems.*.overlap:
   en: The number of seconds by which each poll overlaps the previous one, to detect changes that were committed late
   ru: На сколько секунд опрос перекрывает предыдущий, чтобы не пропустить поздно зафиксированные изменения
+  default: {en: "twice `poll.max`, from 120 to 3600", ru: "удвоенный `poll.max`, от 120 до 3600"}
 systems.gosuslugi.api_key:
   en: The API key from the partner portal
   ru: Ключ API из кабинета партнёра
@@ -431,8 +432,8 @@ systems.gosuslugi.remd.search_by:
   en: Whether an audit queries REMD by `organization` or by `patient`
   ru: 'Как сверка запрашивает документы в РЭМД: по организации (`organization`) или по пациенту (`patient`)'
 systems.gosuslugi.remd.editions:
-  en: The [editions](documents.md#editions) for each data type, in order of preference. By default, medmost chooses from the loaded dictionaries
-  ru: '[Редакции](documents.md#редакции) для каждого типа данных в порядке предпочтения. По умолчанию выбираются по загруженным справочникам'
+  en: The [editions](federal.md#editions) for each data type, in order of preference. By default, medmost chooses from the loaded dictionaries
+  ru: '[Редакции](federal.md#редакции) для каждого типа данных в порядке предпочтения. По умолчанию выбираются по загруженным справочникам'
 systems.gosuslugi.remd.organizations:
   en: Maps an organization's OID to the system and instance numbers in its identifiers. Unlisted organizations use `1.1`
   ru: Номера системы и её экземпляра в идентификаторах для каждого OID организации. Для остальных организаций — `1.1`

@@ -12,8 +12,8 @@ state.key:
   en: 'A reference to the encryption key (32 bytes in base64): `file:…`, `env:…`, `command:…`, or `vault:…` or `pkcs11:…` for [Vault or a hardware token](keys.md#a-key-in-vault-or-on-a-token)'
   ru: 'Ссылка на ключ шифрования (32 байта в base64): `file:…`, `env:…`, `command:…`, а для [Vault или аппаратного токена](keys.md#ключ-в-vault-или-на-токене) — `vault:…` или `pkcs11:…`'
 state.people:
-  en: The patient key file, relative to the configuration directory. With SQLite, it is created automatically. With PostgreSQL, [you create it](security.md#erasing-a-patients-data)
-  ru: Файл ключей пациентов (путь от каталога настроек). Для SQLite создаётся автоматически, для PostgreSQL — [вручную](security.md#уничтожение-данных-пациента)
+  en: The patient key file, relative to the configuration directory. With SQLite, it is created automatically. With PostgreSQL, [you create it](keys.md#erasing-a-patients-data)
+  ru: Файл ключей пациентов (путь от каталога настроек). Для SQLite создаётся автоматически, для PostgreSQL — [вручную](keys.md#уничтожение-данных-пациента)
 state.compact:
   en: Compress record bodies in a PostgreSQL database that an older release created. Set it after all processes have been upgraded, because that release cannot open the database afterwards. Other databases are always compressed
   ru: Сжимать содержимое записей в базе PostgreSQL, созданной более старой версией. Включайте после обновления всех процессов, так как эти версии больше не смогут открыть базу. В остальных базах сжатие включено всегда

@@ -1311,10 +1311,10 @@ database:
         - Дождитесь её завершения.
     MM-KEY-UPGRADE:
       en:
-        - A key rotation cannot start while a process of release 0.1.0 or 0.2.0 is connected to the database.
+        - A key rotation cannot start while a process of an older release is connected to the database.
         - Upgrade all processes, then run the command again.
       ru:
-        - Смену ключа нельзя начать, пока к базе подключён процесс версии 0.1.0 или 0.2.0.
+        - Смену ключа нельзя начать, пока к базе подключён процесс более старой версии.
         - Обновите все процессы и повторите команду.
     MM-KEY-AWAY:
       en:

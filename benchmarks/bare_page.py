@@ -6,12 +6,14 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-import msgspec
 import psycopg
 
-from medmost.domain.record import Fields, Observation, SideState
+from medmost.domain.record import Fields, Observation
+from medmost.store.records.compression import expand
+from medmost.store.records.pairs import pack_side, unpack_side
 from medmost.store.schema.tables import array_types, metadata
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.dictionaries import dictionaries_of
 
 
 class BarePage:
@@ -21,8 +23,8 @@ class BarePage:
     each pair are decrypted and decoded, and the changed values are applied and compared with the other side
     and the baseline. Only the changed body is encoded, encrypted and written. The pairs with their versions
     and states, their deliveries, one journal entry and its index by pair are written with one statement per
-    table. The tables are copies of medmost's, including all indexes. Mapping, encryption and encoding use
-    medmost's code.
+    table. The tables are copies of medmost's, including all indexes. Mapping, encoding, compression and
+    encryption use medmost's code.
 
     The following work is omitted: finding the pair by reference and key, all other merge rules, consent
     checks, blind indexes, counters, schema drift detection and the journal's hash chain.
@@ -30,6 +32,7 @@ class BarePage:
 
     def __init__(self, url: str, context: Context) -> None:
         self._connection, self._context = psycopg.connect(url, autocommit=True), context
+        self._dictionary = dictionaries_of(context.mappings["policy"])[1]
         self._round = 0
 
     def fill(self) -> None:
@@ -99,8 +102,10 @@ class BarePage:
         updated, cipher, now = list(row), self._context.cipher, time.time()
         id_, patient = row[COLUMN_INDEX["id"]], row[COLUMN_INDEX["patient_index"]]
         g, e = (
-            _decode(cipher.open(f"pair.{side}", id_, patient, row[COLUMN_INDEX[f"{side}_body"]]))
-            for side in "ge"
+            unpack_side(expand(self._connection, cipher, cipher.open(f"pair.{side}", id_, patient, body)))
+            for side, body in zip(
+                "ge", (row[COLUMN_INDEX["g_body"]], row[COLUMN_INDEX["e_body"]]), strict=True
+            )
         )
         e.now = {
             **(e.now or {}),
@@ -116,7 +121,7 @@ class BarePage:
             "behind": "G" if pending else "",
             "row_version": int(now * 1e6),
             "g_body": None,
-            "e_body": cipher.seal("pair.e", id_, patient, _encode(e)),
+            "e_body": cipher.seal("pair.e", id_, patient, self._dictionary.compress(pack_side(e))),
             "e_version": self._round,
             "e_seen_at": now,
         }
@@ -128,7 +133,6 @@ class BarePage:
         self._connection.close()
 
 
-_decode, _encode = msgspec.msgpack.Decoder(SideState).decode, msgspec.msgpack.Encoder().encode
 COLUMN_INDEX = {column.name: index for index, column in enumerate(metadata.tables["pair"].columns)}
 TABLES = ("pair", "delivery", "journal", "journal_pair")
 

@@ -37,6 +37,7 @@ class Dictionary:
     def __init__(self, sample: bytes) -> None:
         self.body = sample[-(1 << WINDOW_BITS) :]
         self.id = sha256(self.body).digest()[:ID_BYTES]
+        _loaded[self.id] = self.body
         self._primed = zlib.compressobj(LEVEL, zlib.DEFLATED, -WINDOW_BITS, MEMORY_LEVEL, zdict=self.body)
 
     def compress(self, body: bytes) -> bytes:

@@ -156,8 +156,8 @@ def _decrypt_row(tx: Transaction, row: tuple[Any, ...], cipher: Cipher) -> PairR
     pair = Pair(
         id=id_,
         kind=kind,
-        gosuslugi=_unpack_side(stored.gosuslugi),
-        emias=_unpack_side(stored.emias),
+        gosuslugi=unpack_side(stored.gosuslugi),
+        emias=unpack_side(stored.emias),
         unsure=decisions.unsure,
         wanted=decisions.wanted,
         hold=decisions.hold,
@@ -548,7 +548,7 @@ def pack_side(state: SideState, *, whole: bool = False) -> bytes:
     return body
 
 
-def _unpack_side(body: bytes) -> SideState:
+def unpack_side(body: bytes) -> SideState:
     """Deserialize the output of `pack_side`."""
     if not body:
         return SideState()

@@ -18,6 +18,7 @@ from medmost.app import (
     soap_client,
 )
 from medmost.config import Config
+from medmost.config.horizons import horizons_of
 from medmost.config.system_files import (
     kind_folders,
     systems_of,
@@ -62,6 +63,7 @@ from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.live_settings import canaries_of, limits_of, system_fingerprints
 from medmost.sync.engine.mapping_versions import check_mapping_versions
 from medmost.sync.engine.outages import Subscribe
+from medmost.sync.engine.pruning import apply_horizons
 from medmost.sync.engine.recovery import check_for_rollback, newest_generation
 from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.engine.token_store import StateClock
@@ -165,6 +167,7 @@ async def _apply_config_changes(app: App, *, rereads: bool) -> None:
     await app.agreed.look()
     await app.amended.look()
     await _set_initial_stages(app)
+    await database.write(lambda tx: apply_horizons(tx, context))
     await check_mapping_versions(context, database, reads=rereads)
     await database.write(lambda tx: import_from_config(tx, context, config.folder))
     await database.write(lambda tx: start_needed_rounds(tx, context, config.gate))
@@ -188,6 +191,7 @@ def _build_context(
             judged=config.keep.judged,
             documents=config.keep.documents,
         ),
+        horizons=horizons_of(config.horizon, mappings),
         ages=AgeLimits(config.legal.own_consent_age, config.legal.representation_end_age),
         grace=config.gate.grace,
         set_aside=frozenset(config.gate.set_aside),

@@ -60,6 +60,10 @@ lang = "ru"                       # ru | en
 in_flight = 64                    # одновременных записей в одну систему / concurrent writes per system
 deadline = 20                     # секунд на одну запись / write timeout in seconds
 
+# [horizon]                       # глубина истории в днях / days of history to synchronize; default: all
+# visit = 365
+# result = 365
+
 [stages]                          # stopped | observe | double-entry или shadow | roll-out:1|5|25|100 | full
 """
 _SYSTEMS_TEMPLATE: Final = """\

@@ -44,12 +44,12 @@ def misspelled_variables(config: Config, environ: Mapping[str, str]) -> dict[str
 
 
 def _variable_names(type_: Any, key: Key) -> Iterator[str]:
-    """Yield the variable name of each setting under `key`. For `stages`, yield one name per built-in kind."""
+    """Yield the variable name of each setting under `key`. A table by kind has one per built-in kind."""
     type_ = unwrap_type(type_)
     if is_struct(type_):
         for name, field in settings_in(type_, key).items():
             yield from _variable_names(field.type, (*key, name))
-    elif get_origin(type_) is dict and key == ("stages",):
+    elif get_origin(type_) is dict and key in (("stages",), ("horizon",)):
         yield from (_variable_name((*key, name)) for name in BUILTIN_KINDS)
     else:
         yield _variable_name(key)

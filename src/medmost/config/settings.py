@@ -411,6 +411,12 @@ class Config(_Section, frozen=True, kw_only=True):
     deliver: Deliver = Deliver()
     brakes: Brakes = Brakes()
     keep: Keep = Keep()
+    horizon: dict[str, Annotated[int, msgspec.Meta(ge=0)]] = {}
+    """The history horizon of each data type in days, such as ``visit = 365``.
+
+    A record whose latest date is older is not migrated, audited or retained. Nothing is deleted in either
+    system. A data type without a horizon, or with 0, keeps everything.
+    """
     secrets: Secrets = Secrets()
     journal: Journal = Journal()
     audit: Audit = Audit()

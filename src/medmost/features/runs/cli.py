@@ -22,7 +22,7 @@ RunTypeArgument = Annotated[str, typer.Argument(help="audit, plan или migrati
 def list_(
     what: RunTypeArgument = "audit",
     config: Config = None,
-    limit: Annotated[int, typer.Option(help="максимальное число строк")] = 20,
+    limit: Annotated[int, typer.Option(min=0, help="максимальное число строк")] = 20,
     json: Json = False,
 ) -> None:
     """Показать последние запуски, начиная с новых."""

@@ -36,7 +36,7 @@ MAX_LISTED_RUNS = 500
 
 async def list_runs(app: App, request: ListRuns) -> list[Run]:
     """Return the newest runs of one type. If `request.before` is set, return only runs with a lower ID."""
-    what, limit = _parse_run_type(request.what), min(request.limit, MAX_LISTED_RUNS)
+    what, limit = _parse_run_type(request.what), max(0, min(request.limit, MAX_LISTED_RUNS))
     newest = await app.database.read(
         lambda tx: runs.newest(tx, what, before=request.before or None, limit=limit)
     )

@@ -225,6 +225,10 @@ keep.proposals:
 keep.judged:
   en: The retention period of both values of a reviewed double entry difference, in days
   ru: Срок хранения обоих значений проверенного расхождения двойного ввода, в днях
+horizon:
+  en: A section that sets the history horizon of visits, results, vaccinations and requests in days, such as `visit = 365`. Older records are not migrated, audited or retained. Nothing is deleted in either system
+  ru: Раздел с глубиной истории записей на приём, результатов, вакцинаций и заявлений в днях, например `visit = 365`. Более старые записи не переносятся, не сверяются и не хранятся. В самих системах ничего не удаляется
+  default: {en: "everything is kept", ru: "хранится всё"}
 secrets.days:
   en: The maximum age of API keys, passwords, tokens and webhook secrets, in days. `medmost check` and a notification warn 30 days in advance. `0` disables this
   ru: Срок смены ключей API, паролей, токенов и секретов вебхуков, в днях. За 30 дней предупреждают `medmost check` и уведомление. `0` отключает контроль

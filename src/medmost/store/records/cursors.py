@@ -41,6 +41,11 @@ def rewind_system(tx: Transaction, system: str) -> None:
     tx.execute("UPDATE cursor SET again = 1 WHERE system = ?", (system,))
 
 
+def rewind_kind(tx: Transaction, kind: str) -> None:
+    """Do the same as `rewind_all` for both lists of one kind."""
+    tx.execute("UPDATE cursor SET again = 1 WHERE kind = ?", (kind,))
+
+
 class CycleCounters(NamedTuple):
     """Counters for one side and kind since its polling cycle started, including webhooks and single reads."""
 

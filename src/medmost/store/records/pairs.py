@@ -573,6 +573,7 @@ def delete(tx: Transaction, ids: Iterable[int]) -> None:
     tx.executemany("DELETE FROM offer WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM assignment WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM record_clinic WHERE pair = ?", id_rows)
+    tx.executemany("DELETE FROM pair_day WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM pair WHERE id = ?", id_rows)
 
 

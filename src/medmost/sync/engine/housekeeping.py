@@ -16,8 +16,12 @@ from medmost.store.leader import Leader, Leadership
 from medmost.store.records import deliveries, pairs
 from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
+from medmost.sync.engine.pruning import prune_batch
 from medmost.sync.pairs.clinics import prepare_clinics
 from medmost.sync.pairs.context import Context
+
+MAX_PRUNE_BATCHES = 200
+"""The maximum number of batches per kind in one round of housekeeping."""
 
 
 async def run_housekeeping(context: Context, database: Database, leads: Leadership) -> None:
@@ -31,6 +35,8 @@ async def run_housekeeping(context: Context, database: Database, leads: Leadersh
 
     await prepare_clinics(context, database)
     await in_batches(lambda tx: _purge_expired_pairs(tx, now))
+    for kind in context.horizons:
+        await _prune(context, database, leads, kind)
     await in_batches(lambda tx: retention.purge_journal(tx, context.cipher, journal_cutoff))
 
     def purge_old(tx: Transaction) -> int:
@@ -41,6 +47,13 @@ async def run_housekeeping(context: Context, database: Database, leads: Leadersh
         )
 
     await in_batches(purge_old)
+
+
+async def _prune(context: Context, database: Database, leads: Leadership, kind: str) -> None:
+    """Prune a limited number of batches, so that a new horizon does not delay other housekeeping."""
+    for _ in range(MAX_PRUNE_BATCHES):
+        if not await database.write(lambda tx: leads.holds(tx) and prune_batch(tx, context, kind)):
+            return
 
 
 async def checkpoint(context: Context, database: Database) -> None:

@@ -36,6 +36,7 @@ Read `poll`, `webhooks`, `ingest` and `find_pair` first. The other modules handl
 
 - `failed_records` holds a record that causes an unexpected exception, so that the others continue.
 - `new_records` is the fast path for previously unknown records.
+- `old_records` skips past slots and records beyond the history horizon.
 - `reassignment` moves a corrected record to the correct patient.
 - `quarantine` reads quarantined records again and releases those that were corrected.
 - `patient_links` reads a patient's records when a policy is linked, and purges them when it is unlinked.

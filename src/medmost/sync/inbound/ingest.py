@@ -26,6 +26,7 @@ from medmost.sync.double_entry import compare
 from medmost.sync.guards import brakes, patient, schema_drift
 from medmost.sync.guards.held_fields import apply_field_holds
 from medmost.sync.guards.repair import reset_if_content_changed
+from medmost.sync.inbound import old_records
 from medmost.sync.inbound.find_pair import find_or_create_pair, follow_moved_visit
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
 from medmost.sync.inbound.policy_changes import match_changed_policies
@@ -134,9 +135,12 @@ def _ingest(
     for kind, page in by_kind.items():
         work.preload(kind, page)
     schema_drift.check_schema(work, records)
+    skipped = {id(record) for kind, page in by_kind.items() for record in old_records.skip(work, kind, page)}
+    candidates = [record for record in candidates if id(record) not in skipped]
     correlation = work.correlation
     changed = [record for record in candidates if _ingest_with_correlation(work, record, correlation)]
     changed_count = len(changed)
+    old_records.save_days(work, changed)
     set_correlation(work, [(_pair_id(work, record.observation), record.correlation) for record in changed])
     brakes.check_brakes(work)
     slot_waits.release_waiting_visits(work, changed)

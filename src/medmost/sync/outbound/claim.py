@@ -40,7 +40,7 @@ from medmost.sync.outbound.create_search import CreateSearch
 from medmost.sync.outbound.send import Request
 from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.replan import drop_past_creates, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 
 CapacityFunction = Callable[[str, Iterable[str]], int]
@@ -300,6 +300,7 @@ def _prepare_request(
         _postpone(work, claimed, undo_seconds, WaitReason.UNDO)
         return None
     merged = merge(pair, kind)
+    drop_past_creates(work.context, pair, merged, work.now)
     if side not in merged.writes:
         work.drop_delivery(pair.id, side)
         replan(work, row)
@@ -338,7 +339,7 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
     """Prepare the read-back that follows an unconfirmed write (rule: look-before-repeat).
 
     After the read-back, a create may be resent unchanged, unless its source record has since reached a final
-    state (for example, a rejected visit). For all other operations, the request only reads.
+    state (for example, a rejected visit or a past slot). For all other operations, the request only reads.
     """
     pair = row.pair
     sent, other = pair.side(side).sent, pair.side(side.other)
@@ -352,6 +353,7 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
     )
     deleted = pair.side(side).presence == Presence.GONE
     finalized = other.now is not None and is_rejected_record(work.context.kind(pair.kind), other.now)
+    finalized = finalized or (row.expires_at is not None and row.expires_at <= work.now)
     read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
     expired = work.now >= sent.until
     read_only = read_only or pair.disputed

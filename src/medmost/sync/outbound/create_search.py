@@ -11,14 +11,14 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import Final
 
+from medmost.domain.horizon import parse_time
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
 from medmost.store import settings
-from medmost.store.records import cursors, refs
+from medmost.store.records import cursors, horizon, refs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import query_in
 from medmost.sync.inbound.restored_records import RESCAN_INTERVAL_SECONDS, rescan_setting
-from medmost.sync.pairs.replan import parse_timestamp
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 SEARCH_AFTER_RESTORE_SECONDS: Final = 2 * RESCAN_INTERVAL_SECONDS
@@ -57,7 +57,7 @@ class CreateSearch:
             return False
         # A record with this key cannot have expired if the key contains a future time, as a slot's key does.
         fields = row.pair.side(self._side.other).now or {}
-        times = (parse_timestamp(str(fields.get(name))) for name in kind.key)
+        times = (parse_time(fields.get(name)) for name in kind.key)
         return not any(time is not None and time >= self._work.now for time in times)
 
     @cached_property
@@ -74,7 +74,9 @@ class CreateSearch:
         )
         if restored_at and work.now - restored_at < SEARCH_AFTER_RESTORE_SECONDS:
             return set()
-        return cursors.kinds_read_since(work.tx, self._side.value, work.context.started_at)
+        kinds = cursors.kinds_read_since(work.tx, self._side.value, work.context.started_at)
+        limited = kinds & work.context.horizons.keys()
+        return kinds - {kind for kind in limited if horizon.is_incomplete(work.tx, kind, self._side)}
 
     def _keys_of_other_pairs(self, kind: str) -> set[bytes]:
         """Return the claimed keys that another pair has or had. Its record may still use the key."""

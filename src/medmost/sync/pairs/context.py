@@ -17,6 +17,7 @@ from medmost.domain import brakes
 from medmost.domain.consent import AgeLimits
 from medmost.domain.double_entry import shared_fields
 from medmost.domain.held_records import within_limits
+from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 from medmost.domain.values.maintenance_windows import Window
@@ -130,6 +131,7 @@ class Context:
     lease: float = 25.0
     limits: Limits = field(default_factory=Limits)
     keep: RetentionPeriods = DEFAULT_RETENTION
+    horizons: Mapped[str, Horizon] = field(default_factory=dict)  # a kind without one keeps everything
     ages: AgeLimits = field(default_factory=AgeLimits)
     # Learned schemas, and the fields that are held because of schema drift.
     watch: SchemaWatch = field(default_factory=SchemaWatch)
@@ -176,6 +178,11 @@ class Context:
         """Return the effective definition of a kind, in which held fields are not propagated."""
         kind = self.mappings[name].kind
         return self.watch.carried(kind) if self.watch.held else kind
+
+    def is_past(self, kind: str, fields: Fields, now: float) -> bool:
+        """Return whether a record has expired, as a past slot has, or has passed the history horizon."""
+        ends_at = end_of_life(self.mappings[kind].kind, self.horizons.get(kind), fields)
+        return ends_at is not None and ends_at <= now
 
     def compared(self, kind: str) -> list[str]:
         """Return the fields that must match between the two entries of a record in double entry."""

@@ -7,9 +7,9 @@ A delivery exists if and only if the merge finds that the side is out of date or
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime
 from typing import Any
 
+from medmost.domain.horizon import parse_time
 from medmost.domain.identity import may_be_different_patients
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import MergeResult, merge, plan_create, update_baselines
@@ -22,7 +22,7 @@ from medmost.store.controls import trials
 from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.authorization import Access, authorize
-from medmost.sync.pairs.context import side_letter
+from medmost.sync.pairs.context import Context, side_letter
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -45,6 +45,7 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     if copy.makes_way and copy.presence == Presence.GONE and copy.sent is None:
         recreate_side(pair, Side.GOSUSLUGI)  # medmost's own delete arrived late, so it must not propagate
     merged = merge(pair, kind)
+    drop_past_creates(work.context, pair, merged, work.now)
     update_baselines(pair, merged)
     if merged.over:
         _close(work, row)
@@ -67,13 +68,28 @@ def plan_new_pair(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, *, rea
     """
     fields, merged = row.pair.side(side).now, MergeResult()
     if kind.expires and fields:
-        row.expires_at = parse_timestamp(str(fields.get(kind.expires) or ""))
+        row.expires_at = parse_time(fields.get(kind.expires))
     if readable:
         plan_create(row.pair, kind, side.other, merged)
+        drop_past_creates(work.context, row.pair, merged, work.now)
     for target in merged.writes:
         work.add_delivery(row, target)
     row.state = next(_applicable_states(work, row, merged, readable))
     row.behind = "".join(map(side_letter, merged.writes))
+
+
+def drop_past_creates(context: Context, pair: Pair, merged: MergeResult, now: float) -> None:
+    """Remove the planned create of a past slot or of a record beyond the history horizon.
+
+    A copy that medmost deleted in order to create it again is still restored, unless it is a slot.
+    """
+    for side in BOTH:
+        write = merged.writes.get(side)
+        if write is None or write.op != "create" or not context.is_past(pair.kind, write.fields, now):
+            continue
+        state = pair.side(side)
+        if context.kind(pair.kind).expires or not state.incarnation:
+            del merged.writes[side]
 
 
 def identifying_fields(pair: Pair) -> Fields | None:
@@ -113,15 +129,7 @@ def _update_indexes(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
     if row.pair.hold or row.key_index is None:
         row.key_live = False
     if kind.expires and fields:
-        row.expires_at = parse_timestamp(str(fields.get(kind.expires) or ""))
-
-
-def parse_timestamp(text: str) -> float | None:
-    """Convert an ISO 8601 time to a Unix timestamp. Return None if the text is empty or invalid."""
-    try:
-        return datetime.fromisoformat(text).timestamp()
-    except ValueError:
-        return None
+        row.expires_at = parse_time(fields.get(kind.expires))
 
 
 # ---------------------------------------------------------------- key collisions

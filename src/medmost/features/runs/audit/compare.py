@@ -89,10 +89,12 @@ def _now(context: Context) -> str:
 def digest_cache_key(context: Context, kind: Kind) -> str:
     """Return a cache key for a kind's digests.
 
-    It covers the digest format, the mapping, the synchronized fields and the sides that request records on
-    demand.
+    It covers the digest format, the mapping, the synchronized fields, the sides that request records on
+    demand and the history horizon.
     """
     dependencies = ",".join([*(field.name for field in kind.fields if field.only is None), *kind.asks])
+    if kind.name in context.horizons:
+        dependencies += f" {context.horizons[kind.name].days}"
     return f"{DIGEST_VERSION} {kind.name} {kind_hash(context.mappings[kind.name].rule)} {dependencies}"
 
 
@@ -119,7 +121,9 @@ class _Audit:
         """Read and compare all records of one kind."""
         cipher, rules = self._context.cipher, digest_cache_key(self._context, kind)
         secret = None if kind.personal else cipher.blind("audit", rules)
-        digester = self.digesters[kind.name] = Digester(kind, secret, cipher.blind("audit", "references"))
+        digester = self.digesters[kind.name] = Digester(
+            kind, secret, cipher.blind("audit", "references"), self._context.horizons.get(kind.name)
+        )
         reader = Reader(self._context, self._database, self._systems, partial(self._progress, kind.name))
         name = cipher.blind("audit name", rules)[:6].hex()
         comparison = await asyncio.to_thread(

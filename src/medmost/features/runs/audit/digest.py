@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable
-from datetime import datetime
 from hashlib import blake2b
 from typing import Any
 
 import msgspec
 import orjson
 
+from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 
@@ -31,7 +31,7 @@ class RecordDigest(msgspec.Struct, frozen=True):
     account: str  # live, invalid, gone, no_consent
     # The digest of the entire document. If it is unchanged at the next audit, the record is not mapped again.
     doc: int | None = None
-    expires: float | None = None  # the Unix time at which the record expires (used for slots)
+    expires: float | None = None  # the Unix time at which the record expires or passes the horizon
     key: int | None = None
     released: bool = False  # the record has released its natural key
     alone: bool = False  # the record is in sync even if the other system has no counterpart
@@ -46,13 +46,19 @@ class Digester:
     omitted, a random secret is used.
     """
 
-    def __init__(self, kind: Kind, secret: bytes | None = None, references: bytes | None = None) -> None:
+    def __init__(
+        self,
+        kind: Kind,
+        secret: bytes | None = None,
+        references: bytes | None = None,
+        horizon: Horizon | None = None,
+    ) -> None:
         """Initialize the digester.
 
         `references` is the secret for natural keys. Child kinds must use the same secret for their parent
         references.
         """
-        self.kind = kind
+        self.kind, self._horizon = kind, horizon
         self.parents = tuple(kind.parents)
         self._secret = secret or secrets.token_bytes(32)
         self._references = references or self._secret
@@ -85,7 +91,7 @@ class Digester:
             observation.version,
             "invalid" if reading.problems else "live",
             doc,
-            expiry(self.kind, fields),
+            end_of_life(self.kind, self._horizon, fields),
             key,
             self.kind.key_released(fields),
             is_valid_alone(self.kind, observation.side, fields),
@@ -142,17 +148,6 @@ def is_valid_alone(kind: Kind, side: Side, fields: Fields) -> bool:
         for rejection_values in kind.refusal.values()
         for name, value in rejection_values.items()
     )
-
-
-def expiry(kind: Kind, fields: Fields) -> float | None:
-    """Return the Unix time at which a record expires, or None if it has no valid expiry time."""
-    text = fields.get(kind.expires) if kind.expires else None
-    if not text:
-        return None
-    try:
-        return datetime.fromisoformat(str(text)).timestamp()
-    except ValueError:
-        return None
 
 
 def _normalizer(field: Field) -> Callable[[Any], bytes | None]:

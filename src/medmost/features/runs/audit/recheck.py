@@ -17,7 +17,7 @@ from medmost.domain.errors import Transient
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Observation, Side
 from medmost.domain.states import PairState
-from medmost.features.runs.audit.digest import Digester, expiry, is_valid_alone
+from medmost.features.runs.audit.digest import Digester, is_valid_alone
 from medmost.features.runs.audit.known_state import (
     KnownPair,
     RecordLocation,
@@ -309,8 +309,7 @@ class Rechecker:
         return next((record for record in exact if not mapping.kind.key_released(_fields(record))), None)
 
     def _is_expired(self, kind: Kind, record: MappedObservation) -> bool:
-        expires_at = expiry(kind, _fields(record))
-        return expires_at is not None and expires_at <= self._context.clock.now()
+        return self._context.is_past(kind.name, _fields(record), self._context.clock.now())
 
     def _is_recent(self, observation: Observation) -> bool:
         return (

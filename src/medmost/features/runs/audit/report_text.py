@@ -91,7 +91,7 @@ _LABELS: Final[dict[str, tuple[str, str]]] = {
     "former": ("Прежние", "Former"),
     "moving": ("Менялись при сверке", "Kept changing"),
     "no_consent": ("Без согласия", "Without consent"),
-    "expired": ("Время прошло", "Time has passed"),
+    "expired": ("Прошедшие или старше глубины истории", "Past or beyond the history horizon"),
     "recalled": ("Прочитаны как в прошлый раз", "Read as last time"),
     "from_list": ("Сверены по версии из списка", "Checked by the version in the list"),
     "unlisted": ("Заявлены, но не показаны", "Claimed, not shown"),

@@ -30,6 +30,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.replan import drop_past_creates
 from medmost.systems.contract import System
 
 WRITES: tuple[Fate, ...] = ("create", "update", "delete")
@@ -117,7 +118,7 @@ async def _build_plan(
             if result.error is not None:
                 plan.errors[f"{kind} {side}"] = result.error.code
     for kind in kinds:
-        classifier = _OutcomeClassifier(context.kind(kind), first_new_id)
+        classifier = _OutcomeClassifier(context, context.kind(kind), first_new_id)
         after: int | None = 0
         while after is not None:
             rows, after = await scratch.read(partial(_read_page, context=context, kind=kind, after=after))
@@ -138,12 +139,13 @@ class _OutcomeClassifier:
     Pairs with an ID of `first_new_id` or higher were created by the dry run.
     """
 
-    def __init__(self, kind: Kind, first_new_id: int) -> None:
-        self._kind, self._first_new_id = kind, first_new_id
+    def __init__(self, context: Context, kind: Kind, first_new_id: int) -> None:
+        self._context, self._kind, self._first_new_id = context, kind, first_new_id
         self.groups: dict[tuple[Fate, Side | None], Group] = {}
 
     def classify(self, row: PairRow) -> None:
         merged = merge(row.pair, self._kind)
+        drop_past_creates(self._context, row.pair, merged, self._context.clock.now())
         if row.state in OUTCOME_BY_STATE and not (row.state == PairState.CONFLICT and merged.writes):
             what: Fate = OUTCOME_BY_STATE[row.state]  # type: ignore[assignment]  # every value is a valid Fate
             self._add_to_group(row, merged, what, None, merged.conflicts)

@@ -1,0 +1,216 @@
+"""Past slots and records beyond the history horizon are not migrated, audited or retained."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.config.horizons import horizons_of
+from medmost.domain.errors import Fatal
+from medmost.domain.record import Doc, Side
+from medmost.features.runs.audit.compare import audit
+from medmost.features.runs.migration.dry_run import plan_migration
+from medmost.store.leader import SoleProcess
+from medmost.store.records import horizon
+from medmost.sync.engine.housekeeping import run_housekeeping
+from medmost.sync.engine.pruning import apply_horizons
+from support.memory.app import HandClock, Town, mappings, town
+from support.memory.samples import POLICY_NUMBER, document, iso_time
+
+G, E = Side.GOSUSLUGI, Side.EMIAS
+DAY = 86400
+START = HandClock().at
+TIMES = {
+    "result": ("taken_at", "issued_at"),
+    "visit": ("starts_at", "ends_at"),
+    "slot": ("starts_at", "ends_at"),
+}
+
+
+def dated(kind: str, side: Side, days: float, **changes: Any) -> Doc:
+    """Return a record that is dated `days` after the start of the test."""
+    first, last = TIMES[kind]
+    at = START + days * DAY
+    return document(kind, side, **{first: iso_time(at - 600), last: iso_time(at)}, **changes)
+
+
+@asynccontextmanager
+async def started(
+    folder: Path, clock: HandClock, days: int, previous: Town | None = None, **options: Any
+) -> AsyncIterator[Town]:
+    horizons = horizons_of({"result": days, "visit": days}, mappings())
+    systems = previous.systems if previous else None
+    async with town(folder, clock=clock, horizons=horizons, systems=systems, **options) as here:
+        await here.database.write(lambda tx: apply_horizons(tx, here.context))
+        if previous is None:
+            await here.links(POLICY_NUMBER)
+        yield here
+
+
+async def prune(here: Town) -> None:
+    await run_housekeeping(here.context, here.database, SoleProcess())
+
+
+async def findings(here: Town, kind: str) -> tuple[int, int]:
+    """Return the number of findings and of records that the audit did not compare because of their age."""
+    report = await audit(here.context, here.database, here.systems, [kind], lambda *_: None, pauses=(0,))
+    return report.kinds[kind].findings, report.kinds[kind].expired
+
+
+@pytest.mark.parametrize("kind", ["result", "visit", "slot"])
+async def test_old_records_are_not_planned_stored_created_or_audited(tmp_path: Path, kind: str) -> None:
+    async with started(tmp_path, HandClock(), 30) as here:
+        here.emias.put(kind, dated(kind, E, -40, **({"document_id": "old"} if kind == "result" else {})))
+        here.emias.put(kind, dated(kind, E, 1))
+        plan = await plan_migration(here.context, here.database, here.systems, [kind], lambda *_: None)
+        assert plan.writes() == {"gosuslugi": 1, "emias": 0}
+        await here.settles()
+        assert len(here.gosuslugi.refs(kind)) == 1
+        assert await here.states(kind) == {"level": 1}
+        assert await findings(here, kind) == (0, 1)
+
+
+async def test_everything_is_kept_without_a_horizon(tmp_path: Path) -> None:
+    async with started(tmp_path, HandClock(), 0) as here:
+        here.emias.put("result", dated("result", E, -4000))
+        await here.settles()
+        await prune(here)
+        assert await here.states("result") == {"level": 1}
+        assert len(here.gosuslugi.refs("result")) == 1
+
+
+@pytest.mark.parametrize("lost", [False, True], ids=["waiting", "request lost"])
+async def test_slot_that_ends_while_its_delivery_waits_is_not_created(tmp_path: Path, lost: bool) -> None:
+    clock = HandClock()
+    async with started(tmp_path, clock, 0) as here:
+        here.emias.put("slot", dated("slot", E, 1))
+        await here.engine.poll_once()
+        if lost:
+            here.gosuslugi.loses_requests()
+            await here.engine.deliverers[G].run_until_idle(0.0)
+        clock.at += 2 * DAY
+        await here.engine.deliverers[G].run_until_idle(0.0)
+        assert here.gosuslugi.refs("slot") == []
+        assert await here.states("slot") == {"level": 1}
+
+
+@pytest.mark.parametrize("kind", ["result", "visit"])
+@pytest.mark.parametrize("change", ["edit", "delete"])
+async def test_pruning_and_later_changes_write_nothing(tmp_path: Path, kind: str, change: str) -> None:
+    clock = HandClock()
+    async with started(tmp_path, clock, 30) as here:
+        ref = here.emias.put(kind, dated(kind, E, 0))
+        await here.settles()
+        clock.at += 30 * DAY
+        await prune(here)
+        assert await here.states(kind) == {"level": 1}
+        clock.at += DAY
+        await prune(here)
+        assert await here.states(kind) == {}
+        here.emias.put(kind, dated(kind, E, -1), ref) if change == "edit" else here.emias.remove(kind, ref)
+        await here.settles()
+        assert [effect.op for effect in here.gosuslugi.written() + here.emias.written()] == ["create"]
+        assert await here.states(kind) == {}
+        assert (await findings(here, kind))[0] == 0
+
+
+@pytest.mark.parametrize(("kind", "side"), [("result", E), ("visit", E), ("visit", G)])
+async def test_pruned_record_that_gets_a_recent_date_finds_its_copy(
+    tmp_path: Path, kind: str, side: Side
+) -> None:
+    clock = HandClock()
+    async with started(tmp_path, clock, 30) as here:
+        here.emias.put(kind, dated(kind, E, 0))
+        await here.settles()
+        clock.at += 40 * DAY
+        await prune(here)
+        [ref] = here.systems[side].refs(kind)
+        here.systems[side].put(kind, dated(kind, side, 41), ref)
+        await here.settles()
+        assert len(here.gosuslugi.refs(kind)) == len(here.emias.refs(kind)) == 1
+        assert sum((await here.states(kind)).values()) == 1
+        assert (await findings(here, kind))[0] == 0
+
+
+async def test_skipped_record_that_gets_a_recent_date_is_matched_by_search(tmp_path: Path) -> None:
+    async with started(tmp_path, HandClock(), 30) as here:
+        here.gosuslugi.put("result", dated("result", G, -40))
+        ref = here.emias.put("result", dated("result", E, -40))
+        await here.settles()
+        here.emias.put("result", dated("result", E, -1), ref)
+        await here.settles()
+        assert [effect.op for effect in here.gosuslugi.written()] == ["put"]
+
+
+@pytest.mark.parametrize("days", [0, 365], ids=["removed", "extended"])
+async def test_longer_horizon_migrates_skipped_records_and_pairs_pruned_ones(
+    tmp_path: Path, days: int
+) -> None:
+    clock = HandClock()
+    async with started(tmp_path, clock, 30) as before:
+        before.emias.put("result", dated("result", E, -100, document_id="skipped"))
+        before.emias.put("result", dated("result", E, 0, document_id="pruned"))
+        await before.settles()
+        clock.at += 40 * DAY
+        await prune(before)
+    async with started(tmp_path, clock, days, before) as here:
+        await here.settles()
+        assert await here.states("result") == {"level": 2}
+        assert [effect.op for effect in here.gosuslugi.written()] == ["create", "create"]
+
+
+async def test_new_horizon_prunes_existing_pairs(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with started(tmp_path, clock, 0) as before:
+        for age in (-100, -10):
+            before.emias.put("result", dated("result", E, age, document_id=f"doc{age}"))
+        await before.settles()
+    async with started(tmp_path, clock, 30, before) as here:
+        await prune(here)
+        assert await here.states("result") == {"level": 1}
+        assert len(here.gosuslugi.refs("result")) == 2
+
+
+async def test_records_of_unlinked_patients_are_pruned(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with started(tmp_path, clock, 30) as here:
+        here.emias.put("result", dated("result", E, 0, policy_number="7756410834100004"))
+        await here.settles()
+        assert await here.states("result") == {"no_consent": 1}
+        clock.at += 40 * DAY
+        await prune(here)
+        assert await here.states("result") == {}
+
+
+async def test_pair_that_waits_for_an_operator_is_pruned_only_afterward(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with started(tmp_path, clock, 30) as here:
+        here.gosuslugi.refuses("result")
+        ref = here.emias.put("result", dated("result", E, 0))
+        await here.settles()
+        clock.at += 40 * DAY
+        await prune(here)
+        assert await here.states("result") == {"refused": 1}
+        here.emias.put("result", dated("result", E, -1), ref)
+        await here.settles()
+        clock.at += horizon.RETRY_DAYS * DAY
+        await prune(here)
+        assert await here.states("result") == {}
+        assert here.gosuslugi.refs("result") == []
+
+
+def test_request_is_as_old_as_its_latest_status() -> None:
+    limit = horizons_of({"request": 30}, mappings())["request"]
+    fields = {"submitted_at": "1970-01-02T12:00:00+03:00", "history": [{"at": "1970-01-11T12:00:00+03:00"}]}
+    assert limit.day_of(fields) == 10
+    assert limit.day_of({"submitted_at": None}) is None
+
+
+@pytest.mark.parametrize("kind", ["policy", "organization", "schedule", "slot", "visits"])
+def test_horizon_is_rejected_for_referenced_expiring_and_unknown_kinds(kind: str) -> None:
+    with pytest.raises(Fatal, match="visit, result, vaccination, request"):
+        horizons_of({kind: 30}, mappings())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -12,10 +13,13 @@ from typing import Any, NamedTuple
 import pytest
 
 from medmost.app import App
+from medmost.config.horizons import horizons_of
 from medmost.dispatch import operate
 from medmost.features.keys import reindex, rotation
 from medmost.server.jobs import jobs
 from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.leader import SoleProcess
+from medmost.store.records import horizon
 from medmost.sync.engine import housekeeping
 from medmost.sync.engine.roles import ALL
 from support import query_plans
@@ -114,6 +118,19 @@ async def test_key_rotation_scans_nothing_under_the_exclusive_lock(
     await database.write(lambda tx: rotation.start_rotation(tx, cipher, ["policy"], [cipher.outside], author))
     assert 0 < await database.write(lambda tx: reindex.convert_next_batch(tx, cipher)) < 0.1
     assert large.scans() == {}
+
+
+async def test_pruning_scans_no_growing_table(large: Large) -> None:
+    context, database = large.town.context, large.town.database
+    context = replace(context, horizons=horizons_of({"result": 30}, context.mappings))
+    query = "SELECT id FROM pair WHERE kind = 'result' AND state = 'level' AND id > 0"
+    ids = await database.read(lambda tx: [id_ for (id_,) in tx.execute(query)])
+    assert ids
+    await database.write(lambda tx: horizon.save_days(tx, "result", dict.fromkeys(ids, 0)))
+    large.scans()
+    await housekeeping.run_housekeeping(context, database, SoleProcess())
+    assert not large.scans()
+    assert await database.read(lambda tx: tx.execute(query).fetchall()) == []
 
 
 async def test_scans_are_detected_with_and_without_an_index(large: Large) -> None:

@@ -72,6 +72,8 @@ def growing_tables(now: float) -> dict[str, Callable[[int], dict[str, Any]]]:
         "journal_pair": lambda _: {"writer": "history"},
         "journal_way": lambda _: {"writer": "history"},
         "checkpoint": lambda _: {},
+        "pair_day": lambda _: {"kind": "result", "day": int(now // 86400)},
+        "pruned_ref": lambda _: {"kind": "result", "side": "emias"},
         "erased_record": lambda _: {},
     }
 

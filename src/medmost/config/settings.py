@@ -351,11 +351,14 @@ class Audit(_Section, frozen=True, kw_only=True):
         at: A window in Moscow time. One audit runs each time it opens. If empty, audits run only on demand.
         memory: The memory limit for the comparison in megabytes, regardless of the number of records.
         repair: Whether to repair findings automatically.
+        rotation_days: The number of scheduled audits in which every record is verified once. Each covers this
+            fraction of the records, in addition to recent changes. With 1, each compares everything.
     """
 
     at: str = "daily 03:00-05:00"
     memory: int = 512
     repair: bool = False
+    rotation_days: Annotated[int, msgspec.Meta(ge=1)] = 30
 
 
 class Gate(_Section, frozen=True, kw_only=True):

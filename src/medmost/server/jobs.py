@@ -23,7 +23,7 @@ from medmost.features.keys.secret_reload import SecretReloader
 from medmost.features.links.bulk_import import link_waiting
 from medmost.features.notifications.forwarding import forward_events
 from medmost.features.notifications.self_checks import beat, certificate_events, disk_event
-from medmost.features.runs.scheduler import run_requested_jobs
+from medmost.features.runs.scheduler import execute_slices, run_requested_jobs
 from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.stages.pauses import end_expired_pauses
 from medmost.features.status.collect import status
@@ -78,7 +78,7 @@ def jobs(
             Anchoring(app).keep(stop),
         ]
     if "audit" in roles:
-        coroutines.append(run_requested_jobs(app, operate, stop))
+        coroutines += [run_requested_jobs(app, operate, stop), execute_slices(app, stop)]
     if SERVES & set(roles):
         coroutines += [refresh_metrics(app, stop), send_heartbeat(app, stop)]
     return coroutines

@@ -10,6 +10,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from medmost.systems.clock import Clock
+from medmost.systems.http.limits import PURPOSE
 
 TOLERANCE_SECONDS = 5.0
 """The difference in seconds that can be attributed to rounding and slow responses."""
@@ -47,6 +48,8 @@ class RemoteClock:
     def finished(self, kind: str, started: datetime, started_at: float) -> None:
         """Record a completed polling cycle and its start time.
 
-        `started` is from the remote clock, and `started_at` is from the local monotonic clock.
+        `started` is from the remote clock, and `started_at` is from the local monotonic clock. A list that an
+        audit reads is ignored, because it would hide a jump from the next polling cycle.
         """
-        self._cycle_starts[kind] = (started, started_at)
+        if PURPOSE.get() != "audit":
+            self._cycle_starts[kind] = (started, started_at)

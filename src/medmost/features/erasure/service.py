@@ -20,7 +20,7 @@ from medmost.domain.values import parse
 from medmost.features.common.service import kind_title
 from medmost.features.erasure.certificate import ErasureAct, write_act
 from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureAct
-from medmost.features.runs.audit.service import DIGEST_CACHE_FILE
+from medmost.features.runs.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.files.access import inherit_owner, make_directory, reason
 from medmost.mapping import cache
 from medmost.store import erasure

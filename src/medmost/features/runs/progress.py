@@ -89,6 +89,8 @@ async def track_run(
     """
     now, id_ = app.context.clock.now, request.run or resumes
     options = {name: value for name in ("kind", "repair") if (value := getattr(request, name, None))}
+    if isinstance(request, AuditNow) and request.scope != "full":
+        options["scope"] = request.scope
     if resumes is not None:
         await app.database.write(lambda tx: runs.resume(tx, resumes, now()))
     if id_ is None:

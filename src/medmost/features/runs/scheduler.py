@@ -14,13 +14,18 @@ from medmost.config.settings import Audit
 from medmost.domain.errors import MedmostError
 from medmost.domain.values.maintenance_windows import parse
 from medmost.features.runs import store as runs
+from medmost.features.runs.audit.sliced import execute_slice as audit_slice
+from medmost.features.runs.migration.slices import execute_slice as read_slice
 from medmost.features.runs.progress import report_stall
 from medmost.features.runs.schemas import AuditNow, Migrate
+from medmost.features.runs.slices import store as slices
+from medmost.features.runs.slices.execution import execute_next
+from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import Operate, no_progress
 from medmost.store.transaction import Transaction, lock_exclusive
 
 log = structlog.get_logger()
-CHECK_INTERVAL_SECONDS = 10.0
+CHECK_INTERVAL_SECONDS, SLICE_INTERVAL_SECONDS = 10.0, 5.0
 MIN_AUDIT_INTERVAL_SECONDS = 12 * 3600.0
 """The minimum time between scheduled audits, and before an installation's first one, in seconds."""
 SCHEDULE = "schedule"
@@ -44,6 +49,28 @@ async def run_requested_jobs(app: App, operate: Operate, stop: asyncio.Event) ->
         await asyncio.gather(current_task, return_exceptions=True)
 
 
+async def execute_slices(app: App, stop: asyncio.Event) -> None:
+    """Execute the slices of any process's runs until `stop` is set. Another worker resumes the last one."""
+    if not app.database.shared:
+        return
+
+    async def execute(part: Slice) -> None:
+        await (read_slice if part.task in ("poll", "read") else audit_slice)(app, part)
+
+    async def work() -> None:
+        while True:
+            if not await execute_next(app.database, app.context.clock, slices.OF_ACTIVE_RUNS, execute):
+                await asyncio.sleep(SLICE_INTERVAL_SECONDS)
+
+    tasks = (asyncio.create_task(work()), asyncio.create_task(stop.wait()))
+    done, pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    for task in pending:
+        task.cancel()
+    await asyncio.gather(*pending, return_exceptions=True)
+    for task in done:
+        task.result()  # propagate unexpected exceptions
+
+
 def _run_periodic_checks(tx: Transaction, app: App) -> None:
     now = app.context.clock.now()
     schedule_audit(tx, app.config.audit, now)
@@ -58,7 +85,8 @@ def _claim_next(tx: Transaction, now: float) -> AuditNow | Migrate | None:
         if run is not None:
             kind, repair = run.wish.get("kind"), bool(run.wish.get("repair"))
             if what == "audit":
-                return AuditNow(kind=kind, repair=repair, run=run.id, actor=run.actor)
+                scope = run.wish.get("scope", "full")
+                return AuditNow(kind=kind, repair=repair, run=run.id, actor=run.actor, scope=scope)
             return Migrate(kind=kind, dry_run=what == "plan", run=run.id, actor=run.actor)
     return None
 
@@ -81,5 +109,11 @@ def schedule_audit(tx: Transaction, settings: Audit, now: float) -> int | None:
         return None
     last_scheduled = next((run for run in runs.newest(tx, "audit", limit=200) if run.actor == SCHEDULE), None)
     if last_scheduled is not None and now - last_scheduled.asked_at < MIN_AUDIT_INTERVAL_SECONDS:
-        return None
-    return runs.ask(tx, "audit", SCHEDULE, {"repair": True} if settings.repair else {}, now)
+        # An audit whose process ended is queued again if some of its slices remain to be resumed.
+        unfinished = slices.count_by_state(tx, slices.of_run(last_scheduled.id))
+        if last_scheduled.state != "lost" or not unfinished.get("done"):
+            return None
+    wish: dict[str, object] = {"repair": True} if settings.repair else {}
+    if settings.rotation_days > 1:
+        wish["scope"] = "nightly"
+    return runs.ask(tx, "audit", SCHEDULE, wish, now)

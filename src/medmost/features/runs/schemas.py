@@ -7,7 +7,7 @@ from typing import Any, Literal
 from msgspec import UNSET, Struct, UnsetType
 
 from medmost.domain.record import Side
-from medmost.features.runs.audit.schemas import Finding, KindCounts
+from medmost.features.runs.audit.schemas import Finding, KindCounts, Scope, VerifiedSlice
 from medmost.features.status.schemas import Synced, is_level
 from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
@@ -43,6 +43,8 @@ class Audited(Struct, kw_only=True, forbid_unknown_fields=True):
 
     `totals` (counts by kind) and `lines` (the first findings) contain the same data, formatted for display.
     `unsent` lists the kinds with findings that medmost does not write yet, so a repair cannot fix them.
+    `partial` lists the kinds of which only some slices were audited, and `slices` reports when each slice was
+    last verified.
     """
 
     healthy: bool
@@ -52,6 +54,9 @@ class Audited(Struct, kw_only=True, forbid_unknown_fields=True):
     kinds: dict[str, KindCounts]
     findings: list[Finding]
     foreign: list[Finding]
+    scope: Scope = "full"
+    partial: list[str] = []
+    slices: list[VerifiedSlice] = []
     repaired: Repaired | UnsetType = UNSET
     run: int
     totals: list[dict[str, str | int]]
@@ -65,7 +70,7 @@ class AuditNow(WriteOperation[Audited]):
     """Read both systems in full and compare them
 
     `repair` also repairs the findings. `report` is the path of a report file to write. `run` is the ID of the
-    queued run that this request executes.
+    queued run that this request executes. `scope` selects an audit in slices instead.
     """
 
     kind: str | None = None
@@ -73,6 +78,7 @@ class AuditNow(WriteOperation[Audited]):
     report: str | None = None
     lang: Lang = "ru"
     run: int | None = None
+    scope: Scope = "full"
 
     def exit_code(self, answer: Audited) -> int:
         repaired = answer.repaired if answer.findings else None

@@ -550,6 +550,13 @@ rollout:
       ru:
         - Сверка, план или миграция с таким номером не найдены.
         - Найдите номер командой `medmost runs list`.
+    MM-RUN-REPLACED:
+      en:
+        - An audit that started later has taken over or discarded the slices of this one.
+        - Find the later audit with `medmost runs list`.
+      ru:
+        - Сверка, запущенная позже, забрала или отменила части этой сверки.
+        - Найдите её командой `medmost runs list`.
     MM-RUN-SIGN:
       en:
         - The run is unfinished or already signed.

@@ -268,6 +268,9 @@ audit.memory:
 audit.repair:
   en: Whether scheduled audits automatically repair the differences that they find
   ru: Исправлять ли автоматически расхождения, найденные плановой сверкой
+audit.rotation_days:
+  en: The number of scheduled audits in which every record is verified once. Each checks this fraction of the records and all recent changes. With 1, each compares all records
+  ru: За сколько плановых сверок каждая запись проверяется один раз. Каждая сверка проверяет такую долю записей и все недавние изменения. При значении 1 каждый раз сверяются все записи
 gate.profile:
   en: 'The set of [promotion criteria](going-live.md): `production`, or `demo` for the simulator'
   ru: 'Набор [критериев перехода](going-live.md): `production` или `demo` для стенда'

@@ -24,6 +24,7 @@ from medmost.store.schema import (
     horizon_tables,
     journal_tables,
     mapping_tables,
+    run_tables,
     user_tables,
     worklist_tables,
 )
@@ -36,6 +37,7 @@ __all__ = [
     "journal_tables",
     "mapping_tables",
     "metadata",
+    "run_tables",
     "user_tables",
     "worklist_tables",
 ]
@@ -77,6 +79,9 @@ pair = Table(
     Index("pair_state", "kind", "state"),
     Index("pair_unread", "id", **where("state = 'behind' AND behind = ''")),  # a body must still be read
     Index("pair_expires", "expires_at", **where("expires_at is not null")),
+    # An audit in slices divides each list by modification time.
+    Index("pair_g_modified", "kind", "g_modified", **where("g_modified is not null")),
+    Index("pair_e_modified", "kind", "e_modified", **where("e_modified is not null")),
     # Covering indexes for SQLite. Queries for in-sync records do not have to read the table, in which a
     # single row fills a page.
     *(

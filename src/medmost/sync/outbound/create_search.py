@@ -43,6 +43,7 @@ class CreateSearch:
             or state.create_sent
             or state.incarnation > 0
             or not row.key_live
+            or kind.name in self._work.context.rereading  # the stored keys may be outdated
             or self._pair_may_have_been_purged(row, kind)
             or kind.name not in self._known_lists
             or row.key_index in self._keys_of_other_pairs(kind.name)

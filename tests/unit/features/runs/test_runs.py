@@ -75,7 +75,7 @@ def test_schedule_requests_one_audit_per_window(tx: sqlite3.Connection) -> None:
     assert schedule_audit(tx, settings, night + 24 * HOUR) is not None
     run = runs.one(tx, run_id)
     assert run is not None
-    assert (run.actor, run.wish, run.state) == ("schedule", {"repair": True}, "asked")
+    assert (run.actor, run.wish, run.state) == ("schedule", {"repair": True, "scope": "nightly"}, "asked")
     assert schedule_audit(tx, Audit(at=""), night + 48 * HOUR) is None
 
 

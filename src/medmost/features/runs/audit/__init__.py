@@ -8,6 +8,9 @@
 4. `documents` compares the registered documents with the document registry.
 5. `recheck` reads the remaining records again to rule out concurrent changes.
 
+`sliced` runs the nightly audit instead: `coverage` chooses ranges of modification times, and `verify_range`
+replaces the first two steps for each.
+
 `service` handles the requests. `repair` plans and applies fixes, and `report` and `period_report` export the
 results.
 """

@@ -72,14 +72,10 @@ async def audit(
     """
     with await asyncio.to_thread(ScratchDb, memory, notes) as scratch_db:
         auditor = _Audit(context, database, systems, progress, scratch_db)
-        auditor.report = AuditReport(started=_now(context), mapping=mapping)
+        auditor.report.mapping = mapping
         for kind in kinds:
             await auditor.compare(context.kind(kind))
-    rechecker = Rechecker(context, database, systems, auditor.digesters, pauses)
-    for suspect, verdict in await rechecker.settle(auditor.suspects):
-        auditor.add_verdict(suspect, verdict)
-    auditor.report.finished = _now(context)
-    return auditor.report
+    return await auditor.recheck(pauses)
 
 
 def _now(context: Context) -> str:
@@ -98,77 +94,51 @@ def digest_cache_key(context: Context, kind: Kind) -> str:
     return f"{DIGEST_VERSION} {kind.name} {kind_hash(context.mappings[kind.name].rule)} {dependencies}"
 
 
-class _Audit:
-    """The state of an audit in progress: its report and the suspects that need a recheck."""
+class Classifier:
+    """The report of an audit in progress, and the suspects that need a recheck."""
 
-    report: AuditReport
-
-    def __init__(
-        self,
-        context: Context,
-        database: Database,
-        systems: Mapping[Side, System],
-        progress: Progress,
-        scratch_db: ScratchDb,
-    ) -> None:
+    def __init__(self, context: Context, database: Database, systems: Mapping[Side, System]) -> None:
         self._context, self._database, self._systems = context, database, systems
-        self._progress, self._scratch_db = progress, scratch_db
+        self.report = AuditReport(started=_now(context))
         self.digesters: dict[str, Digester] = {}
         self.suspects: list[Suspect] = []
-        self._comparisons: dict[str, Comparison] = {}
 
-    async def compare(self, kind: Kind) -> None:
-        """Read and compare all records of one kind."""
-        cipher, rules = self._context.cipher, digest_cache_key(self._context, kind)
-        secret = None if kind.personal else cipher.blind("audit", rules)
-        digester = self.digesters[kind.name] = Digester(
-            kind, secret, cipher.blind("audit", "references"), self._context.horizons.get(kind.name)
-        )
-        reader = Reader(self._context, self._database, self._systems, partial(self._progress, kind.name))
-        name = cipher.blind("audit name", rules)[:6].hex()
-        comparison = await asyncio.to_thread(
-            partial(Comparison, self._scratch_db, digester, name=name, passing=kind.personal)
-        )
-        self._comparisons[kind.name] = comparison
-        await reader.fill(comparison, digester)
-        await asyncio.to_thread(comparison.judge, self._context.clock.now())
-        counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
-        counts.recalled, counts.from_list = reader.recalled, reader.from_list
-        await self._compare_totals(kind, counts, reader)
-        batches = comparison.mismatches()
-        while (batch := await asyncio.to_thread(next, batches, None)) is not None:
-            await self._classify_batch(kind, counts, batch)
-        await self._find_orphans(kind, counts, comparison)
-        for finding in await document_findings(self._context, self._database, self._systems, kind.name):
+    async def recheck(self, pauses: Sequence[float] = RECHECK_DELAYS) -> AuditReport:
+        """Read the suspects again, and return the finished report."""
+        rechecker = Rechecker(self._context, self._database, self._systems, self.digesters, pauses)
+        for suspect, verdict in await rechecker.settle(self.suspects):
+            self.add_verdict(suspect, verdict)
+        self.report.finished = _now(self._context)
+        return self.report
+
+    async def check_documents(self, kind: str) -> None:
+        """Compare the documents of a kind with their registry, if it has one."""
+        for finding in await document_findings(self._context, self._database, self._systems, kind):
             if finding.what == "document_unknown":  # the clinic's other software may have registered it
-                counts.enter(finding.what)
+                self.report.kinds[kind].enter(finding.what)
                 self.report.list_foreign(finding)
             elif finding.what == "document_erased":  # not listed, because the ID would identify the patient
-                counts.enter(finding.what)
+                self.report.kinds[kind].enter(finding.what)
             else:
                 self.report.find(finding)
 
-    async def _compare_totals(self, kind: Kind, counts: KindCounts, reader: Reader) -> None:
-        """Record each system's reported total, any shortfall in the records read, and the stored count."""
-        for side in BOTH:
-            reported = counts.said[side.value] = reader.totals.get(side)
-            counts.unlisted += max(0, (reported or 0) - counts.listed.get(side.value, 0))
-            counts.held[side.value] = await self._database.read(
-                partial(count_at_side, side=side, kind=kind.name)
-            )
+    def suspect_again(self, finding: Finding) -> None:
+        """Add the finding of an earlier audit to the suspects."""
+        if finding.kind not in self.digesters:
+            self.report.kinds[finding.kind] = KindCounts()
+            self.digesters[finding.kind] = Digester(self._context.kind(finding.kind))
+        suspect = Suspect(
+            kind=finding.kind,
+            what=finding.what,
+            refs={side: finding.refs.get(side.value) for side in BOTH},
+            versions={},
+            others=tuple(finding.others),
+            fields=finding.fields,
+        )
+        self._add_suspect(suspect, foreign=False)
 
-    async def _find_orphans(self, kind: Kind, counts: KindCounts, comparison: Comparison) -> None:
-        for field, parent in kind.parents.items():
-            if parent not in self._comparisons or len(self._context.kind(parent).key) > 1:
-                continue  # the parent kind was not read or has a composite key, so it cannot be checked
-            batches = comparison.orphans(field, self._comparisons[parent])
-            # A channel that has no list of parents, such as КУ ФЭР, cannot show that one is missing.
-            unlisted = self._context.kind(parent).asks
-            while (batch := await asyncio.to_thread(next, batches, None)) is not None:
-                orphans = [item for item in batch if not any(item.refs.get(side) for side in unlisted)]
-                await self._classify_batch(kind, counts, orphans)
-
-    async def _classify_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[ComparedObject]) -> None:
+    async def classify_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[ComparedObject]) -> None:
+        """Count the mismatches that the stored pairs explain, and add the others to the suspects."""
         locations = [location for mismatch in batch for location in _locations(mismatch)]
         known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
         for mismatch in batch:
@@ -211,6 +181,9 @@ class _Audit:
             others=mismatch.others,
             fields=unexplained,
         )
+        self._add_suspect(suspect, foreign)
+
+    def _add_suspect(self, suspect: Suspect, foreign: bool) -> None:
         if len(self.suspects) < MOST_LOOKED_AT:
             self.suspects.append(suspect)
         else:
@@ -227,6 +200,66 @@ class _Audit:
             counts.enter_known(verdict.account, verdict.state)
         elif verdict.account != "gone":
             counts.enter(verdict.account)
+
+
+class _Audit(Classifier):
+    """An audit that reads entire lists and compares their digests."""
+
+    def __init__(
+        self,
+        context: Context,
+        database: Database,
+        systems: Mapping[Side, System],
+        progress: Progress,
+        scratch_db: ScratchDb,
+    ) -> None:
+        super().__init__(context, database, systems)
+        self._progress, self._scratch_db = progress, scratch_db
+        self._comparisons: dict[str, Comparison] = {}
+
+    async def compare(self, kind: Kind) -> None:
+        """Read and compare all records of one kind."""
+        cipher, rules = self._context.cipher, digest_cache_key(self._context, kind)
+        secret = None if kind.personal else cipher.blind("audit", rules)
+        digester = self.digesters[kind.name] = Digester(
+            kind, secret, cipher.blind("audit", "references"), self._context.horizons.get(kind.name)
+        )
+        reader = Reader(self._context, self._database, self._systems, partial(self._progress, kind.name))
+        name = cipher.blind("audit name", rules)[:6].hex()
+        comparison = await asyncio.to_thread(
+            partial(Comparison, self._scratch_db, digester, name=name, passing=kind.personal)
+        )
+        self._comparisons[kind.name] = comparison
+        await reader.fill(comparison, digester)
+        await asyncio.to_thread(comparison.judge, self._context.clock.now())
+        counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
+        counts.recalled, counts.from_list = reader.recalled, reader.from_list
+        await self._compare_totals(kind, counts, reader)
+        batches = comparison.mismatches()
+        while (batch := await asyncio.to_thread(next, batches, None)) is not None:
+            await self.classify_batch(kind, counts, batch)
+        await self._find_orphans(kind, counts, comparison)
+        await self.check_documents(kind.name)
+
+    async def _compare_totals(self, kind: Kind, counts: KindCounts, reader: Reader) -> None:
+        """Record each system's reported total, any shortfall in the records read, and the stored count."""
+        for side in BOTH:
+            reported = counts.said[side.value] = reader.totals.get(side)
+            counts.unlisted += max(0, (reported or 0) - counts.listed.get(side.value, 0))
+            counts.held[side.value] = await self._database.read(
+                partial(count_at_side, side=side, kind=kind.name)
+            )
+
+    async def _find_orphans(self, kind: Kind, counts: KindCounts, comparison: Comparison) -> None:
+        for field, parent in kind.parents.items():
+            if parent not in self._comparisons or len(self._context.kind(parent).key) > 1:
+                continue  # the parent kind was not read or has a composite key, so it cannot be checked
+            batches = comparison.orphans(field, self._comparisons[parent])
+            # A channel that has no list of parents, such as КУ ФЭР, cannot show that one is missing.
+            unlisted = self._context.kind(parent).asks
+            while (batch := await asyncio.to_thread(next, batches, None)) is not None:
+                orphans = [item for item in batch if not any(item.refs.get(side) for side in unlisted)]
+                await self.classify_batch(kind, counts, orphans)
 
 
 def _verdict_without_recheck(suspect: Suspect, foreign: bool) -> RecheckVerdict:

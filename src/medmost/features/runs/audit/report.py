@@ -26,6 +26,7 @@ from medmost.files.reports import Sheet, page, workbook
 SUFFIXES = (".json", ".html", ".xlsx")
 CATEGORIES = tuple(name for name, annotation in KindCounts.__annotations__.items() if annotation == "int")
 COLUMNS = ("kind", "what", "key", "fields", "ref_gosuslugi", "ref_emias", "plan")
+SLICE_COLUMNS = ("kind", "system", "modified_since", "modified_until", "verified_at")
 RECORD_COUNT_COLUMNS = ("kind", "system", "said", "read", "held")
 
 
@@ -146,7 +147,22 @@ def _sheets(report: AuditReport, kinds: Mapping[str, Kind], lang: Lang) -> dict[
             report.foreign, sum(kind_counts.foreign for kind_counts in counts), "foreign_list"
         ),
         "known": Sheet(labels("kind", "state", "number"), _known_rows(report, titles, lang)),
-    }
+    } | (
+        {"slices": Sheet(labels(*SLICE_COLUMNS), _slice_rows(report, titles, lang))} if report.slices else {}
+    )
+
+
+def _slice_rows(report: AuditReport, titles: Mapping[str, str], lang: Lang) -> list[list[Any]]:
+    return [
+        [
+            titles[part.kind],
+            word(f"at_{part.system}", lang),
+            part.since or "–",
+            part.until,
+            part.verified_at or word("not_verified", lang),
+        ]
+        for part in report.slices
+    ]
 
 
 def finding_rows(findings: list[Finding], kinds: Mapping[str, Kind], lang: Lang) -> list[list[Any]]:

@@ -55,6 +55,11 @@ _LABELS: Final[dict[str, tuple[str, str]]] = {
     "trend": ("Последние сверки", "The last audits"),
     "trend_findings": ("неизвестных расхождений, не больше", "unknown differences, at most"),
     "trend_level": ("доля сходящихся, не меньше, %", "share of level objects, at least, per cent"),
+    "slices": ("Последняя проверка по частям", "Last verification by slice"),
+    "modified_since": ("Изменены с", "Modified since"),
+    "modified_until": ("Изменены до", "Modified before"),
+    "verified_at": ("Последняя проверка", "Last verified"),
+    "not_verified": ("ещё не проверялись", "not verified yet"),
     # Period report
     "period": ("Итоги", "In all"),
     "period_title": ("Сверки за период, дней", "Audits of a period, days"),

@@ -30,6 +30,13 @@ What = Literal[
   foreign.
 - `document_erased`: РЭМД has a document of a patient whom medmost has erased. It is only counted.
 """
+Scope = Literal["full", "sliced", "nightly"]
+"""The records that an audit covers.
+
+- `full`: all records, compared in one process.
+- `sliced`: all records, in slices that any worker can execute.
+- `nightly`: recent changes and a rotating share of the other records, in slices.
+"""
 BESIDE_RECORDS: Final = frozenset(("orphan", "document_lost", "document_unknown", "document_erased"))
 """The finding types that are excluded from the object total, because their objects have another category."""
 MISSING_AT: dict[Side, What] = {Side.GOSUSLUGI: "missing_at_gosuslugi", Side.EMIAS: "missing_at_emias"}
@@ -47,6 +54,24 @@ class Finding(msgspec.Struct, kw_only=True):
     fields: list[str] = []
     others: list[str] = []  # for a duplicate, the other references on the same side
     plan: str = ""  # the planned repair (see `audit.repair`)
+
+    @property
+    def identity(self) -> tuple[object, ...]:
+        """A value that is equal for the same difference, whichever system's record revealed it."""
+        return self.kind, self.what, frozenset((*self.refs.items(), *self.others))
+
+
+class VerifiedSlice(msgspec.Struct, kw_only=True):
+    """A range of modification times in one system's list, and when its records were last audited.
+
+    `since` is None for the start of the list, and `verified_at` is None if the range was never audited.
+    """
+
+    kind: str
+    system: str
+    since: str | None
+    until: str
+    verified_at: str | None
 
 
 class KindCounts(msgspec.Struct, kw_only=True):
@@ -105,6 +130,15 @@ class KindCounts(msgspec.Struct, kw_only=True):
         """Add `number` to the count of a category."""
         setattr(self, account, getattr(self, account) + number)
 
+    def add(self, other: KindCounts) -> None:
+        """Add the counts of another slice."""
+        for name in self.__struct_fields__:
+            own, added = getattr(self, name), getattr(other, name)
+            if isinstance(own, int):
+                setattr(self, name, own + added)
+            else:
+                own.update({key: own[key] + n if key in own else n for key, n in added.items()})
+
     def differ_in(self, fields: Iterable[str]) -> None:
         """Count one difference in each of these fields."""
         for name in fields:
@@ -125,6 +159,9 @@ class AuditReport(msgspec.Struct, kw_only=True):
     kinds: dict[str, KindCounts] = {}
     findings: list[Finding] = []
     foreign: list[Finding] = []  # for information only: objects that exist only where they do not originate
+    scope: Scope = "full"
+    partial: list[str] = []  # the kinds of which only some slices were audited
+    slices: list[VerifiedSlice] = []  # empty if the scope is `full`
 
     @property
     def healthy(self) -> bool:
@@ -143,6 +180,19 @@ class AuditReport(msgspec.Struct, kw_only=True):
         self.kinds[finding.kind].foreign += 1
         if len(self.foreign) < MOST_LISTED:
             self.foreign.append(finding)
+
+    def add(self, other: AuditReport) -> None:
+        """Add the report of a slice. A difference that the slices of both systems found is counted once."""
+        for kind, counts in other.kinds.items():
+            self.kinds[kind].add(counts)
+        known = {finding.identity for finding in self.findings} if other.findings else set()
+        for finding in other.findings:
+            if finding.identity in known:
+                self.kinds[finding.kind].enter(finding.what, -1)
+                self.kinds[finding.kind].findings -= 1
+            elif len(self.findings) < MOST_LISTED:
+                self.findings.append(finding)
+        self.foreign += other.foreign[: MOST_LISTED - len(self.foreign)]
 
     def summary(self) -> dict[str, Any]:
         """Return only the counts, which are stored for the trend."""

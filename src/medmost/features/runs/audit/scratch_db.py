@@ -19,6 +19,7 @@ from medmost.files.tempdir import PrivateDirectory
 
 log = structlog.get_logger()
 TEMPORARY_DB, CACHE_DB = "passing", "kept"
+DIGEST_CACHE_FILE = "audit-notes.db"
 ROW_BYTES = 250
 """The maximum memory that a row needs during the comparison."""
 

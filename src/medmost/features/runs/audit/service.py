@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
@@ -13,12 +13,12 @@ from medmost.domain.errors import Transient
 from medmost.domain.stages import Stage
 from medmost.features.common.service import resolve_kinds
 from medmost.features.runs import store as runs
-from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.audit.period import compared_periods
 from medmost.features.runs.audit.period_report import write_period
 from medmost.features.runs.audit.repair import plan, release_quarantined, repair
 from medmost.features.runs.audit.report import check_target, finding_rows, write_report
 from medmost.features.runs.audit.schemas import AuditReport, Finding
+from medmost.features.runs.audit.sliced import audit_in_full, audit_in_slices
 from medmost.features.runs.progress import RunTracker, hold_run_lease, track_run
 from medmost.features.runs.schemas import Audited, AuditNow, ComparedPeriods, Period, ShowPeriod
 from medmost.features.stages.gate import Refs, record_audit_result
@@ -30,7 +30,6 @@ from medmost.store.transaction import Transaction
 
 DAY = 86400.0
 TREND_RUNS = 30
-DIGEST_CACHE_FILE = "audit-notes.db"
 MAX_DISPLAYED_FINDINGS = 50
 """The maximum number of findings that are formatted for display. The report contains the full list."""
 
@@ -40,7 +39,10 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> Audited:
     kinds = resolve_kinds(app, request.kind)
     target = check_target(Path(request.report)) if request.report else None
     async with hold_run_lease(app, "audit", request), track_run(app, "audit", request, progress) as run:
-        report = await compare_all(app, kinds, run)
+        if request.scope == "full":
+            report = await audit_in_full(app, kinds, run)
+        else:
+            report = await audit_in_slices(app, kinds, request.scope, run)
         result = await _process_report(app, request, report, run)
     titles, lang = {name: mapping.kind for name, mapping in app.context.mappings.items()}, request.lang
     result["totals"] = [
@@ -66,22 +68,6 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> Audited:
         write_report(report, target, titles, lang, trend[::-1])
         result["report"] = target.name
     return msgspec.convert(result, Audited)
-
-
-async def compare_all(
-    app: App, kinds: Sequence[str], progress: Progress, max_memory_mb: int | None = None
-) -> AuditReport:
-    """Run an audit with the configured settings. `max_memory_mb` can lower the configured memory limit."""
-    return await audit(
-        app.context,
-        app.database,
-        app.systems,
-        kinds,
-        progress,
-        mapping=app.mapping_hash,
-        memory=min(app.config.audit.memory, max_memory_mb or app.config.audit.memory),
-        notes=app.config.folder / DIGEST_CACHE_FILE,
-    )
 
 
 async def _process_report(
@@ -126,7 +112,9 @@ async def _update_gates(app: App, report: AuditReport, unresolved: list[Finding]
     differing: dict[str, list[Refs]] = {}
     for finding in unresolved:
         differing.setdefault(finding.kind, []).append(finding.refs)
-    await app.database.write(lambda tx: record_audit_result(tx, app.context, list(report.kinds), differing))
+    # An audit of some slices can block a promotion, but it is not the audit that a promotion needs.
+    kinds = [kind for kind in report.kinds if kind not in report.partial or kind in differing]
+    await app.database.write(lambda tx: record_audit_result(tx, app.context, kinds, differing))
 
 
 def _record_result(

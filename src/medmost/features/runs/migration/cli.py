@@ -13,10 +13,11 @@ import typer
 from rich.table import Table
 from rich.text import Text
 
+from medmost.features.runs.audit.schemas import Scope
 from medmost.features.runs.schemas import AuditNow, Migrate, ShowPeriod
 from medmost.features.status.cli import print_synced, print_synced_plain
 from medmost.terminal.execute import ask
-from medmost.terminal.formatting import display_name, table, translations
+from medmost.terminal.formatting import at, display_name, table, translations
 from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import lang, localized, out, print_localized
 
@@ -61,6 +62,14 @@ def audit(
         int | None,
         typer.Option("--period", help="сравнить итоги сверок за указанное число дней с предыдущим периодом"),
     ] = None,
+    scope: Annotated[
+        Scope,
+        typer.Option(
+            "--scope",
+            help="full: все записи; sliced: все записи по частям во всех рабочих процессах; "
+            "nightly: недавние изменения и очередная часть остальных записей",
+        ),
+    ] = "full",
     json: Json = False,
 ) -> None:
     """Сверить данные в обеих системах по ключам и полям.
@@ -76,7 +85,7 @@ def audit(
             print_period_plain,
             at_terminal=print_period,
         )
-    request = AuditNow(kind=kind, repair=repair, report=target, lang=lang())
+    request = AuditNow(kind=kind, repair=repair, report=target, lang=lang(), scope=scope)
     ask(config, request, json, print_audit_plain, at_terminal=print_audit)
 
 
@@ -165,9 +174,23 @@ def print_audit(result: dict[str, Any]) -> None:
     if omitted := len(result["findings"]) - len(result["lines"]):
         ru = f"И ещё {omitted}: medmost audit --report ФАЙЛ.html"
         print_localized(ru, f"{omitted} more: medmost audit --report FILE.html")
+    print_coverage(result)
     print_repair_advice(result)
     if result["healthy"]:
         print_localized("Системы сходятся", "The systems agree")
+
+
+def print_coverage(result: dict[str, Any]) -> None:
+    """Print when the oldest slice was verified, for each kind that was audited only in part."""
+    for kind in result.get("partial", ()):
+        times = [part["verified_at"] for part in result["slices"] if part["kind"] == kind]
+        if None in times:
+            ru, en = "некоторые части ещё не проверялись", "some slices have not been verified yet"
+        else:
+            oldest = at(min(times))
+            ru, en = f"самая давняя проверка части: {oldest}", f"the oldest slice was verified on {oldest}"
+        name = display_name(kind)
+        print_localized(f"{name}: проверена часть записей, {ru}", f"{name}: audited in part; {en}")
 
 
 def print_plan_plain(result: dict[str, Any]) -> None:
@@ -249,6 +272,7 @@ def print_audit_plain(result: dict[str, Any]) -> None:
         out.print(Text.assemble((f"{finding['kind']} {finding['what']}", "red"), details))
     if released := (result.get("repaired") or {}).get("released"):
         print_localized(f"Отпущено из карантина: {released}", f"Let go from quarantine: {released}")
+    print_coverage(result)
     print_repair_advice(result)
     if result["healthy"]:
         print_localized("Системы сходятся", "The systems agree")

@@ -24,6 +24,7 @@ EXCLUDED_TABLES = frozenset(
         "signed_checkpoint",
         "event",
         "run",
+        "run_slice",
         "account",
         "console_session",
         "inbox",

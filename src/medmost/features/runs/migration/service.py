@@ -23,9 +23,10 @@ from medmost.domain.stages import Stage
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.runs import store as runs
 from medmost.features.runs.audit.report import check_target
-from medmost.features.runs.audit.service import compare_all
+from medmost.features.runs.audit.sliced import audit_in_full
 from medmost.features.runs.migration.dry_run import plan_migration
 from medmost.features.runs.migration.report import write_plan
+from medmost.features.runs.migration.slices import read_list
 from medmost.features.runs.progress import RunTracker, hold_run_lease, send_notifications, track_run
 from medmost.features.runs.schemas import ComparedKinds, Migrate, Migrated, PlannedMigration
 from medmost.features.status.schemas import Status
@@ -181,7 +182,10 @@ async def _read_kind(app: App, kind: str, run: RunTracker) -> dict[tuple[Side, s
             estimate = total if total is not None else totals.get(side.other)  # one system reports no total
             run(f"{kind} {side}", done, None if estimate is None else max(estimate, done))
 
-        result = await app.engine.pollers[side].poll_to_end(kind, report_progress)
+        if app.database.shared:
+            result = await read_list(app, run.id, kind, side, report_progress)
+        else:
+            result = await app.engine.pollers[side].poll_to_end(kind, report_progress)
         run(f"{kind} {side}", result.read, result.read)
         return result
 
@@ -225,7 +229,7 @@ async def _final_audit(app: App, kinds: list[str], status: Status, run: RunTrack
         return None
     pair_count = sum(kind.pairs for kind in status.kinds.values())
     await app.database.forget_pages()
-    report = await compare_all(app, full, run, MIN_MEMORY_MB + pair_count // PAIRS_PER_MB)
+    report = await audit_in_full(app, full, run, MIN_MEMORY_MB + pair_count // PAIRS_PER_MB)
     return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100])
 
 

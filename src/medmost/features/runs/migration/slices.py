@@ -1,0 +1,145 @@
+"""Reading of lists in slices, so that the workers of a shared database take part in a migration.
+
+The size of a list and the distribution of its modification times are unknown in advance. The first read
+therefore starts as one slice, which repeatedly gives the later half of its remaining range to a new slice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from functools import partial
+from typing import Final
+
+import msgspec
+
+from medmost.app import App
+from medmost.domain.record import Side
+from medmost.features.runs.slices import lists
+from medmost.features.runs.slices import store as slices
+from medmost.features.runs.slices.execution import execute_all
+from medmost.features.runs.slices.store import Slice
+from medmost.store.records import cursors
+from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.sync.guards.brakes import count_at_side
+from medmost.sync.inbound.poll import PollLeaseLost, PollResult, ProgressCallback
+from medmost.sync.inbound.ranges import RangePoller
+from medmost.systems.contract import Page
+from medmost.systems.gosuslugi.orders import KIND as REQUEST
+
+PAGES_BETWEEN_SPLITS = 10
+MIN_SPLIT_MS: Final = 60_000
+"""The shortest range that is worth a slice of its own."""
+
+
+async def read_list(app: App, run: int, kind: str, side: Side, on_progress: ProgressCallback) -> PollResult:
+    """Read one list to its end together with the other workers, or resume an earlier attempt."""
+    selection = slices.of_list(kind, side.value)
+    # The cursor of Gosuslugi requests also lists orders to retry, so only a single reader can maintain it.
+    in_ranges = side in lists.sorted_lists(app) and app.context.kind(kind).is_remote(side)
+    in_ranges = in_ranges and (side, kind) != (Side.GOSUSLUGI, REQUEST)
+    unread = in_ranges and await app.database.read(lambda tx: cursors.cursor(tx, side.value, kind)) is None
+    # A list whose records are known needs a complete polling cycle, which also detects an emptied system.
+    is_first = unread and not await app.database.read(partial(count_at_side, side=side, kind=kind))
+    first = Slice(task="read" if is_first else "poll", kind=kind, side=side.value)
+    await app.database.write(partial(_prepare, run=run, first=first, may_resume=unread))
+    read_before = _total_read(await app.database.read(partial(slices.select, selection=selection)))
+    result = PollResult()
+
+    async def refresh() -> list[Slice]:
+        parts = await app.database.read(partial(slices.select, selection=selection))
+        result.read = _total_read(parts) - read_before
+        on_progress(result.read, None)
+        return parts
+
+    async def execute(part: Slice) -> None:
+        await execute_slice(app, part, lambda done, total: on_progress(result.read + done, total))
+
+    result.error = await execute_all(app.database, app.context.clock, selection, execute, refresh)
+    parts = await refresh()
+    if result.error is None and await app.database.write(partial(_finish, parts=parts, kind=kind, side=side)):
+        result.error = (await app.engine.pollers[side].poll_to_end(kind)).error
+    return result
+
+
+def _total_read(parts: list[Slice]) -> int:
+    return sum(int(part.result.get("read", 0)) for part in parts)
+
+
+def _prepare(tx: Transaction, run: int, first: Slice, may_resume: bool) -> None:
+    """Adopt the ranges of an interrupted first read, or replace the list's slices with `first`."""
+    lock_exclusive(tx)  # two migrations must not both add a first slice
+    selection = slices.of_list(first.kind, first.side)
+    if may_resume and any(part.task == "read" for part in slices.select(tx, selection)):
+        slices.adopt(tx, run, selection)
+    else:
+        slices.delete(tx, selection)
+        slices.add(tx, run, [first])
+
+
+def _finish(tx: Transaction, parts: list[Slice], kind: str, side: Side) -> bool:
+    """Delete the finished slices. Return whether a polling cycle must follow to complete the first read.
+
+    Polling continues from the slice that reached the end of the list. Every record that was modified after
+    its range was read has moved into that slice or beyond it.
+    """
+    if any(part.state != "done" for part in parts):  # another migration has started the list again
+        return True
+    slices.delete(tx, slices.of_list(kind, side.value))
+    for part in parts:
+        if part.task == "read" and part.until_ms is None and part.position is not None:
+            cursors.move_cursor(tx, side.value, kind, part.position)
+    return not any(part.task == "poll" for part in parts)
+
+
+async def execute_slice(app: App, part: Slice, on_progress: ProgressCallback = lambda _, __: None) -> None:
+    """Read the list or the range of a slice, and count its records in the slice's result."""
+    poller = app.engine.pollers[Side(part.side)]
+    if part.task == "read":
+        result = await RangePoller(poller, partial(_pages, app, part)).poll_to_end(part.kind, on_progress)
+    else:
+        result = await poller.poll_to_end(part.kind, on_progress)
+        part.result["read"] = result.read
+    if result.error is not None:
+        raise result.error
+
+
+async def _pages(app: App, part: Slice) -> AsyncIterator[Page]:
+    """Yield the remaining pages of a range, and store the position after each has been ingested."""
+    side, page_count = Side(part.side), 0
+    system = app.systems[side]
+    part.position = part.position or lists.start_of(part, system, lists.sorted_lists(app)[side])
+    # A list ends at the time when its reading started, which may be before the end that a split has set.
+    for _ in range(2):
+        async for page in system.changes(part.kind, part.position):
+            if inside := tuple(record for record in page.observations if lists.contains(part, record)):
+                yield Page(inside, page.cursor, None if part.since_ms else page.total)
+            page_count += 1
+            part.position = page.cursor
+            part.result["read"] = part.result.get("read", 0) + len(inside)
+            middle = _middle(app, part, page) if page_count % PAGES_BETWEEN_SPLITS == 0 else None
+            part.until_ms = await app.database.write(partial(_save, part=part, middle=middle))
+            if lists.is_passed(part, page):
+                return
+        if part.until_ms is None:
+            return
+
+
+def _middle(app: App, part: Slice, page: Page) -> int | None:
+    """Return the time at which to split the rest of a range, or None if the rest is too short."""
+    reached = max(lists.latest_time(page), part.since_ms)
+    skew_seconds = app.systems[Side(part.side)].health().skew_seconds or 0.0
+    end = part.until_ms or int((app.context.clock.now() + skew_seconds) * 1000)
+    return (reached + end) // 2 if reached and end - reached >= 2 * MIN_SPLIT_MS else None
+
+
+def _save(tx: Transaction, part: Slice, middle: int | None) -> int | None:
+    """Store the position, split the range unless a slice is still waiting, and return the range's end."""
+    if middle is not None and slices.count_by_state(tx, slices.of_list(part.kind, part.side)).get("due"):
+        middle = None
+    until_ms = part.until_ms if middle is None else middle
+    if not slices.save(tx, msgspec.structs.replace(part, until_ms=until_ms)):
+        raise PollLeaseLost
+    if middle is not None:
+        rest = Slice(task="read", kind=part.kind, side=part.side, since_ms=middle, until_ms=part.until_ms)
+        slices.add(tx, part.run, [rest])
+    return until_ms

@@ -1,0 +1,37 @@
+"""Tables for the slices of audits and migrations (see `features.runs.slices`)."""
+
+from __future__ import annotations
+
+from sqlalchemy import BigInteger, Column, Float, Index, PrimaryKeyConstraint, String, Table
+
+from medmost.store.schema.columns import INT64, metadata
+
+run_slice = Table(
+    "run_slice",  # the rows of a run are deleted when it completes
+    metadata,
+    Column("id", INT64, primary_key=True, autoincrement=True),
+    Column("run", INT64, nullable=False),
+    Column("task", String, nullable=False),  # features.runs.slices.store.Task
+    Column("kind", String, nullable=False),
+    Column("side", String, nullable=False),
+    Column("since_ms", BigInteger, nullable=False),  # modification times on the system's clock
+    Column("until_ms", BigInteger),  # exclusive; NULL is the end of the list
+    Column("state", String, nullable=False),  # due, running, done or failed
+    Column("token", INT64, nullable=False),  # fencing token
+    Column("lease_until", Float, nullable=False),
+    Column("position", String),  # JSON of the list cursor after the last committed page
+    Column("result", String, nullable=False),  # JSON with counts, references and masked keys
+    Column("finished_at", Float),
+    Index("run_slice_state", "state", "run"),
+)
+
+audit_coverage = Table(
+    "audit_coverage",  # when each range of modification times was last audited
+    metadata,
+    Column("kind", String, nullable=False),
+    Column("side", String, nullable=False),
+    Column("since_ms", BigInteger, nullable=False),
+    Column("until_ms", BigInteger, nullable=False),
+    Column("verified_at", Float, nullable=False),
+    PrimaryKeyConstraint("kind", "side", "since_ms"),
+)

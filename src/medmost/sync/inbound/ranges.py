@@ -1,0 +1,40 @@
+"""Ingest a part of a list whose position the caller stores, such as one slice of a migration."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from typing import Literal
+
+from medmost.store.leader import Leadership
+from medmost.sync.inbound.poll import Poller, PollResult, ProgressCallback
+from medmost.systems.contract import Page
+
+
+class RangePoller(Poller):
+    """A poller that ingests the caller's pages and leaves the list's cursor and polling cycle unchanged.
+
+    `pages` is called again after a transient error, and must continue after the last page that was ingested.
+    """
+
+    def __init__(self, poller: Poller, pages: Callable[[], AsyncIterator[Page]]) -> None:
+        super().__init__(poller.context, poller.database, poller.system, poller.wakeup)
+        self._pages = pages
+
+    async def _run_cycle(
+        self,
+        kind: str,
+        how: Literal["changes", "everything"],
+        leads: Leadership,
+        result: PollResult,
+        on_progress: ProgressCallback,
+    ) -> None:
+        await self._ingest_pages(
+            kind,
+            self._pages(),
+            result,
+            f"poll.{how}",
+            self.context.new_correlation_id(),
+            save_cursor=False,
+            leads=leads,
+            on_progress=on_progress,
+        )

@@ -1,0 +1,256 @@
+"""Audits and migrations in slices, between the generated systems of the city benchmark."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import orjson
+import pytest
+from benchmarks.city.installation import Installation, installed
+from benchmarks.city.population import DAY, Population, document
+
+from medmost.app import App
+from medmost.bootstrap import open_app
+from medmost.config import load_config
+from medmost.domain.errors import Transient
+from medmost.domain.record import Side
+from medmost.features.runs import scheduler
+from medmost.features.runs import store as runs
+from medmost.features.runs.audit import compare, sliced
+from medmost.features.runs.audit.schemas import Scope
+from medmost.features.runs.audit.service import audit_now
+from medmost.features.runs.migration import slices as migration_slices
+from medmost.features.runs.migration.service import migrate
+from medmost.features.runs.schemas import Audited, AuditNow, Migrate, Migrated
+from medmost.features.runs.slices import store as slices
+from medmost.features.runs.slices.store import Slice
+from medmost.operations.progress import no_progress
+from medmost.store.leader import LEASE_SECONDS
+from medmost.store.transaction import Transaction
+from support.databases import FreshDatabase
+from support.memory.app import town
+
+G, E = Side.GOSUSLUGI, Side.EMIAS
+PEOPLE, SLOTS, NIGHTS = 60, 120, 6
+SETTINGS = {
+    "MEDMOST_SYSTEMS__GOSUSLUGI__PAGE_SIZE": "5",
+    "MEDMOST_SYSTEMS__EMIAS__PAGE_SIZE": "5",
+    "MEDMOST_AUDIT__ROTATION_DAYS": str(NIGHTS),
+}
+
+
+@pytest.fixture(autouse=True)
+def small_slices(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sliced, "MAX_SMALL_KIND_PAIRS", 10)
+    monkeypatch.setattr(sliced, "SLICE_RECORDS", 30)
+    monkeypatch.setattr(migration_slices, "PAGES_BETWEEN_SPLITS", 2)
+    monkeypatch.setattr(scheduler, "SLICE_INTERVAL_SECONDS", 0.01)
+    monkeypatch.setattr(compare.Classifier.recheck, "__defaults__", ((0.0, 0.0),))
+
+
+@asynccontextmanager
+async def city(
+    folder: Path, url: str = "sqlite:///state.db", copied: float = 1.0
+) -> AsyncIterator[Installation]:
+    async with installed(
+        folder, Population(PEOPLE, int(time.time()) // DAY * DAY, copied), url
+    ) as installation:
+        yield installation
+
+
+def opened(installation: Installation) -> Any:
+    return open_app(load_config(installation.folder, installation.environ | SETTINGS))
+
+
+async def audit(app: App, scope: Scope, kind: str | None = "slot") -> Audited:
+    return await audit_now(app, AuditNow(kind=kind, scope=scope, actor="test"), no_progress)
+
+
+async def migrate_slots(app: App) -> tuple[Migrated, int]:
+    """Return the result of a migration and the number of records that it read from EMIAS."""
+    steps: dict[str, int] = {}
+    request = Migrate(kind="slot", compare=False, actor="test")
+    result = await migrate(app, request, lambda step, done, _: steps.update({step: done}))
+    assert isinstance(result, Migrated)
+    return result, steps["slot emias"]
+
+
+def tamper(installation: Installation, side: Side, number: int, damage: str) -> None:
+    """Change a slot without a new version or modification time, so that polling cannot notice."""
+    slots = installation.systems[side].collections["slot"]
+    doc = orjson.loads(slots._file.execute("SELECT body FROM record WHERE id = ?", (number,)).fetchone()[0])
+    if damage == "lost":
+        slots._file.execute("DELETE FROM record WHERE id = ?", (number,))
+        position = slots._ids.index(number)
+        del slots._ids[position], slots._times[position]
+        return
+    fields = installation.population.fields("slot", number) | {"status": damage}
+    body = orjson.dumps(doc | document("slot", side, fields))
+    slots._file.execute("UPDATE record SET body = ? WHERE id = ?", (body, number))
+
+
+def found(result: Audited) -> list[tuple[str, str | None]]:
+    return sorted(
+        (finding.what, finding.refs["emias"] or finding.refs["gosuslugi"]) for finding in result.findings
+    )
+
+
+async def test_nightly_audits_read_a_share_and_find_every_difference_within_a_rotation(
+    tmp_path: Path,
+) -> None:
+    async with city(tmp_path) as installation, opened(installation) as app:
+        await app.engine.poll_once(["organization", "schedule", "slot"])
+        tamper(installation, G, 7, "busy")
+        tamper(installation, G, 50, "lost")
+        tamper(installation, E, SLOTS - 3, "busy")
+        expected = [
+            ("missing_at_gosuslugi", "r50"),
+            ("neither_changed", f"r{SLOTS - 3}"),
+            ("neither_changed", "r7"),
+        ]
+        source, results = installation.systems[E], []
+        for _ in range(NIGHTS + 1):
+            before = source.listed
+            results.append(await audit(app, "nightly"))
+            assert source.listed - before <= SLOTS // NIGHTS + 15
+        assert found(results[0]) == [("neither_changed", "r7")]
+        assert found(results[-1]) == expected  # earlier findings are reported until they are fixed
+        assert None in [part.verified_at for part in results[0].slices]
+        assert None not in [part.verified_at for part in results[-1].slices]
+        assert results[-1].partial == ["slot"]
+        assert found(await audit(app, "sliced")) == found(await audit(app, "full")) == expected
+        tamper(installation, G, 7, "free")
+        assert found(await audit(app, "nightly")) == expected[:2]
+
+
+async def test_nightly_audit_checks_all_recent_changes(tmp_path: Path) -> None:
+    async with city(tmp_path) as installation, opened(installation) as app:
+        await app.engine.poll_once(["organization", "schedule", "slot"])
+        assert (await audit(app, "full")).healthy
+        await asyncio.sleep(1.0)  # Gosuslugi reports whole seconds
+        fields, slots = (
+            installation.population.fields,
+            {s: installation.systems[s].collections["slot"] for s in Side},
+        )
+        slots[E].put(document("slot", E, fields("slot", 100) | {"status": "busy"}), 100)
+        slots[E].put(document("slot", E, fields("slot", SLOTS)))
+        slots[G].put(document("slot", G, fields("slot", 90)))
+        result = await audit(app, "nightly")
+        assert [what for what, _ in found(result)] == ["differing", "duplicate", "missing_at_gosuslugi"]
+
+
+async def test_audit_in_slices_counts_unlinked_patients_and_small_kinds(tmp_path: Path) -> None:
+    async with city(tmp_path, copied=0.0) as installation, opened(installation) as app:
+        await app.engine.poll_once(["organization", "result"])
+        await app.engine.run_until_idle()
+        result = await audit(app, "sliced", "result")
+        assert (result.healthy, result.kinds["result"].no_consent) == (True, 3 * PEOPLE)
+        small = await audit(app, "nightly", "organization")
+        assert (small.partial, small.kinds["organization"].level) == ([], 1)
+
+
+async def test_interrupted_audit_executes_only_the_unfinished_slices(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    execute, executed = sliced.execute_slice, []
+
+    async def fail_once(app: App, part: Slice, progress: Any) -> None:
+        executed.append(part.id)
+        if len(executed) == 4:
+            raise Transient("MM-SYS-DOWN", "система недоступна", "the system is down")
+        await execute(app, part, progress)
+
+    monkeypatch.setattr(sliced, "execute_slice", fail_once)
+    async with city(tmp_path) as installation, opened(installation) as app:
+        await app.engine.poll_once(["organization", "schedule", "slot"])
+        tamper(installation, G, 7, "busy")
+        with pytest.raises(Transient):
+            await audit(app, "sliced")
+        result = await audit(app, "sliced")
+        assert len(executed) == len(set(executed)) + 1
+        assert (result.kinds["slot"].gosuslugi, result.kinds["slot"].emias) == (SLOTS, SLOTS)
+        assert (found(result), result.kinds["slot"].findings) == ([("neither_changed", "r7")], 1)
+
+
+async def test_audit_whose_slices_were_taken_does_not_report_success(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def replace_audit(app: App, part: Slice, progress: Any) -> None:
+        await app.database.write(lambda tx: slices.delete(tx, slices.of_run(part.run)))
+
+    monkeypatch.setattr(sliced, "execute_slice", replace_audit)
+    async with city(tmp_path) as installation, opened(installation) as app:
+        with pytest.raises(Transient) as raised:
+            await audit(app, "nightly")
+        assert raised.value.code == "MM-RUN-REPLACED"
+
+
+async def test_slice_of_a_dead_worker_is_taken_over_and_its_late_result_is_rejected(tmp_path: Path) -> None:
+    def scenario(tx: Transaction) -> None:
+        run = runs.start(tx, "audit", "test", {}, 0.0)
+        slices.add(tx, run, [Slice(task="verify", kind="slot", side=E.value, until_ms=1)])
+        first = slices.claim(tx, slices.OF_ACTIVE_RUNS, 100.0)
+        assert slices.claim(tx, slices.OF_ACTIVE_RUNS, 101.0) is None
+        second = slices.claim(tx, slices.OF_ACTIVE_RUNS, 101.0 + LEASE_SECONDS)
+        assert first is not None
+        assert second is not None
+        assert (slices.save(tx, first), slices.save(tx, second)) == (False, True)
+
+    async with town(tmp_path) as here:
+        await here.database.write(scenario)
+
+
+@pytest.mark.slow
+async def test_worker_takes_part_in_a_resumed_migration_and_in_an_audit(
+    tmp_path: Path, fresh_postgresql: FreshDatabase, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with (
+        city(tmp_path, fresh_postgresql(), copied=0.0) as installation,
+        opened(installation) as app,
+        opened(installation) as worker,
+    ):
+        await app.engine.poll_once(["organization", "schedule"])
+        source, changes, page_count = installation.systems[E], app.systems[E].changes, 0
+
+        async def fail_midway(kind: str, cursor: Any) -> AsyncIterator[Any]:
+            nonlocal page_count
+            async for page in changes(kind, cursor):
+                page_count += 1
+                if page_count == 8:
+                    raise Transient("MM-SYS-DOWN", "система недоступна", "the system is down")
+                yield page
+
+        monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_RETRY_DELAYS", ())
+        monkeypatch.setattr(app.systems[E], "changes", fail_midway)
+        first, read_first = await migrate_slots(app)
+        assert first.errors == {"slot emias": "MM-SYS-DOWN"}
+
+        # The process that runs the migration and the audit only waits, so the worker has to do all the work.
+        async def wait_only(*_: Any) -> bool:
+            return False
+
+        monkeypatch.setattr("medmost.features.runs.slices.execution.execute_next", wait_only)
+        monkeypatch.setattr("medmost.features.runs.slices.execution.WAIT_SECONDS", 0.02)
+        stop = asyncio.Event()
+        working = asyncio.create_task(scheduler.execute_slices(worker, stop))
+        try:
+            async with asyncio.timeout(120):
+                second, read_second = await migrate_slots(app)
+                result = await audit(app, "sliced")
+        finally:
+            stop.set()
+            await working
+        assert (second.errors, second.status.kinds["slot"].level) == ({}, SLOTS)
+        assert 0 < read_first == SLOTS - read_second
+        copies = installation.systems[G].collections["slot"]
+        assert (len(copies), copies.duplicates()) == (SLOTS, 0)
+        assert (result.healthy, result.kinds["slot"].emias) == (True, SLOTS)
+        assert await app.database.read(lambda tx: tx.execute("SELECT * FROM run_slice").fetchall()) == []
+        before = source.listed
+        await app.engine.poll_once(["slot"])
+        assert source.listed == before, "polling continues from the end of the list"

@@ -11,7 +11,7 @@ unexport PYTHONDONTWRITEBYTECODE
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
 install = $(BIN)/uv pip install --quiet --python $(BIN)/python $(1) || $(PIP) $(1)
 
-.PHONY: help setup production setup-dev system services demo test check docs bench bench-peers performance migration fhir simulate booking register chaos mutants malformed former lock release weaknesses clean
+.PHONY: help setup production setup-dev system services demo test check docs bench bench-peers city performance migration fhir simulate booking register chaos mutants malformed former lock release weaknesses clean
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -80,6 +80,9 @@ bench: setup-dev ## run the benchmarks; ARGS="--only NAME --json FILE", --beside
 
 bench-peers: setup-dev ## compare medmost with other programs, each installed in its own directory; ARGS="--rounds N"
 	$(BIN)/python -m benchmarks.peers $(ARGS)
+
+city: setup-dev ## migrate, audit and load a generated city on PostgreSQL; ARGS="--pairs 1000000 --workers 2 --json FILE"
+	$(BIN)/python -m benchmarks.city $(ARGS)
 
 performance: setup-dev ## measure and update the tables of the Performance page; ARGS="--minutes 40 --only peers"
 	$(BIN)/python -m benchmarks.performance $(ARGS)

@@ -1,16 +1,20 @@
 """Estimate the resources for an installation: `python deploy/sizing.py --people 13000000`.
 
-The estimate is calculated from the assumptions in this file. Override them with your own figures, for example
-`--set visits_a_year=8`. The throughput of one process is derived from CPU time measured with PostgreSQL 15 on
-an AMD EPYC server: 0.6 ms per ingested record and 2 ms per delivered write, including the database. To
-measure your own hardware, run `make bench ARGS="--only postgresql"`.
+The estimate combines the assumptions in this file with the costs that `make city` measured, which are stored
+in `city.json`. Override any of them, for example with `--set visits_a_year=8`. To use your own hardware, run
+`make city ARGS="--json FILE"` and pass `--results FILE`.
 """
 
 from __future__ import annotations
 
 import argparse
+import json
+import math
 from collections.abc import Mapping
+from pathlib import Path
+from typing import NamedTuple
 
+RESULTS = Path(__file__).with_name("city.json")
 DEFAULT_ASSUMPTIONS: dict[str, float] = {
     # Data per insured person.
     "visits_a_year": 9,
@@ -18,8 +22,8 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
     "vaccinations_a_year": 0.6,
     "requests_a_year": 0.4,
     "policy_changes_a_year": 0.5,
-    "linked": 0.6,  # fraction of linked patients; only their personal records are synchronized
-    "years_kept": 3,
+    "linked": 0.6,  # fraction of linked patients; the records of the others are stored without their contents
+    "years_kept": 3,  # years of history in the systems
     # Organizations, doctors and slots.
     "organizations_per_million": 120,
     "doctors_per_thousand": 4.5,
@@ -28,12 +32,13 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
     "slot_changes": 2.2,  # created, booked and sometimes released
     # Daily load profile.
     "busiest_hour": 0.12,  # fraction of the daily changes
-    # Measured values: throughput of one process with PostgreSQL, and sizes including indexes and update
-    # bloat.
-    "absorbed_a_second": 1000,
-    "delivered_a_second": 250,
-    "pair_kb": 3.2,
-    "journal_kb_a_change": 0.25,
+    # The settings horizon.* (0 keeps everything), keep.journal, audit.rotation_days and ferzl.every.
+    "horizon_days": 0,
+    "journal_days": 1095,
+    "audit_rotation_days": 30,
+    "ferzl_days": 30,
+    # The number of processes during the first migration, each with its own core and one for the database.
+    "migration_processes": 4,
     # The rate limit agreed with the operators of the systems.
     "calls_a_minute": 60_000,
     # Monthly prices in rubles at a Russian cloud provider in 2026. Replace them with your own.
@@ -42,51 +47,107 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
 }
 TARGET_UTILIZATION = 0.5
 """The planned utilization of a process. The remaining capacity is for catching up after an outage."""
+SEARCHED_KINDS = ("visit", "request")
+"""The kinds of which every create is preceded by a search. Both systems already have the policies."""
 
 
-def volumes(people: float, assumptions: Mapping[str, float]) -> dict[str, tuple[float, float]]:
-    """Return the number of stored pairs and of daily changes for each kind."""
-    linked, doctors = people * assumptions["linked"], people * assumptions["doctors_per_thousand"] / 1000
+class Volume(NamedTuple):
+    """The stored pairs of a kind, synchronized and of unlinked patients, and the daily changes of each."""
 
-    def personal(name: str) -> tuple[float, float]:
-        yearly = assumptions[f"{name}_a_year"]
-        return linked * yearly * assumptions["years_kept"], linked * yearly / 365
+    pairs: float
+    changes: float
+    unlinked_pairs: float = 0.0
+    unlinked_changes: float = 0.0
+
+
+def measured_costs(path: Path) -> dict[str, float]:
+    """Return the assumptions that follow from the results of `make city`."""
+    results = json.loads(path.read_text(encoding="utf-8"))
+    migration, peak = results["migration"], results["peak"]
+    return {
+        "absorbed_a_second": 1000 / migration["cpu_ms_per_pair"],  # pairs that one process migrates
+        "calls_a_searched_create": migration["calls_per_searched_create"],
+        "calls_a_bulk_create": migration["calls_per_bulk_create"],
+        "pair_kb": migration["kb_per_synchronized_pair"],
+        "unlinked_pair_kb": migration["kb_per_unlinked_pair"],
+        "audit_ms_a_record": results["full_audit"]["cpu_ms_per_record"],
+        "nightly_audit_ms_a_record": results["nightly_audit"]["cpu_ms_per_record"],
+        "delivered_a_second": 1000 / peak["cpu_ms_per_change"],  # from webhook to write, with the database
+        "calls_a_change": peak["calls_per_change"],
+        "journal_kb_a_change": peak["journal_kb_per_change"],
+    }
+
+
+def volumes(people: float, assumptions: Mapping[str, float]) -> dict[str, Volume]:
+    """Return the volume of each kind."""
+    linked, doctors = assumptions["linked"], people * assumptions["doctors_per_thousand"] / 1000
+    days = min(365 * assumptions["years_kept"], assumptions["horizon_days"] or math.inf)
+
+    def personal(name: str, versions: int = 1) -> Volume:
+        daily = people * assumptions[f"{name}_a_year"] / 365
+        return Volume(
+            *(daily * share * factor for share in (linked, 1 - linked) for factor in (days, versions))
+        )
 
     organizations = people / 1e6 * assumptions["organizations_per_million"]
     slots = doctors * assumptions["slots_a_doctor_day"]
     return {
-        "organization": (organizations, organizations / 30),
-        "policy": (people, people * assumptions["policy_changes_a_year"] / 365),
-        "schedule": (doctors * 3, doctors / 5),
-        "slot": (slots * assumptions["slot_days_ahead"], slots * assumptions["slot_changes"]),
-        "visit": (personal("visits")[0], 3 * personal("visits")[1]),  # booked, arrived and completed
+        "organization": Volume(organizations, organizations / 30),
+        "policy": Volume(people, people * assumptions["policy_changes_a_year"] / 365),
+        "schedule": Volume(doctors * 3, doctors / 5),
+        "slot": Volume(slots * assumptions["slot_days_ahead"], slots * assumptions["slot_changes"]),
+        "visit": personal("visits", 3),  # booked, arrived and completed
         "result": personal("results"),
         "vaccination": personal("vaccinations"),
-        "request": (personal("requests")[0], 4 * personal("requests")[1]),
+        "request": personal("requests", 4),
     }
 
 
 def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, float]:
     """Return the total load and the resources that it requires, keyed by output label."""
     kinds = volumes(people, assumptions)
-    pairs, changes = (sum(volume[index] for volume in kinds.values()) for index in (0, 1))
+    total = Volume(*map(sum, zip(*kinds.values(), strict=True)))
+    changes = total.changes + total.unlinked_changes
     peak = changes * assumptions["busiest_hour"] / 3600
-    journal = changes * 365 * assumptions["years_kept"] * assumptions["journal_kb_a_change"] / 1e6
-    ingest_load = peak / assumptions["absorbed_a_second"] / TARGET_UTILIZATION
-    delivery_load = peak / assumptions["delivered_a_second"] / TARGET_UTILIZATION
-    processes = max(2, -(-(ingest_load + delivery_load) // 1))
-    storage = pairs * assumptions["pair_kb"] / 1e6 + journal
+    journal = changes * assumptions["journal_days"] * assumptions["journal_kb_a_change"] / 1e6
+    bodies = total.pairs * assumptions["pair_kb"] + total.unlinked_pairs * assumptions["unlinked_pair_kb"]
+    storage = bodies / 1e6 + journal
+    processes = max(2, math.ceil(peak / assumptions["delivered_a_second"] / TARGET_UTILIZATION))
     cores = processes + max(2, processes / 2)
+
+    searched = sum(kinds[kind].pairs for kind in SEARCHED_KINDS)
+    calls = searched * assumptions["calls_a_searched_create"]
+    calls += (total.pairs - searched - kinds["policy"].pairs) * assumptions["calls_a_bulk_create"]
+    hours_of_calls = calls / assumptions["calls_a_minute"] / 60
+    hours_of_cpu = (total.pairs + total.unlinked_pairs) / assumptions["absorbed_a_second"] / 3600
+
+    # A full audit downloads even the records beyond the horizon, because lists cannot be filtered by date.
+    history = volumes(people, {**assumptions, "horizon_days": 0}).values()
+    listed = sum(2 * volume.pairs + volume.unlinked_pairs for volume in history)
+    nightly = (2 * total.pairs + total.unlinked_pairs) / assumptions["audit_rotation_days"]
+    nightly += 2 * total.changes + total.unlinked_changes
     return {
-        "pairs, millions": pairs / 1e6,
+        "pairs, millions": (total.pairs + total.unlinked_pairs) / 1e6,
+        "of which unlinked patients, millions": total.unlinked_pairs / 1e6,
         "changes per day, millions": changes / 1e6,
         "changes per second in the busiest hour": peak,
         "delivery processes": processes,
         "cores, database included": cores,
         "state, GB": storage,
         "journal (included in state), GB": journal,
-        "share of the rate limit in the busiest hour": peak * 60 / assumptions["calls_a_minute"],
-        "first migration, hours": people * 3 / assumptions["delivered_a_second"] / processes / 3600,
+        "share of the rate limit in the busiest hour": peak
+        * 60
+        * assumptions["calls_a_change"]
+        / assumptions["calls_a_minute"],
+        "first migration, hours": max(hours_of_calls, hours_of_cpu / assumptions["migration_processes"]),
+        "migration calls at the rate limit, hours": hours_of_calls,
+        "migration work, process hours": hours_of_cpu,
+        "full audit, process hours": listed * assumptions["audit_ms_a_record"] / 3.6e6,
+        "nightly audit, process hours": nightly * assumptions["nightly_audit_ms_a_record"] / 3.6e6,
+        "ferzl.per_minute to check every linked patient": people
+        * assumptions["linked"]
+        / assumptions["ferzl_days"]
+        / 1440,
         "rubles per month": cores * assumptions["core_price"] + 2 * storage * assumptions["gb_price"],
     }
 
@@ -101,8 +162,12 @@ def main() -> None:
     parser.add_argument(
         "--set", action="append", default=[], metavar="NAME=NUMBER", help="override an assumption"
     )
+    parser.add_argument("--results", type=Path, default=RESULTS, help="JSON file that `make city` wrote")
     args = parser.parse_args()
-    assumptions = dict(DEFAULT_ASSUMPTIONS)
+    try:
+        assumptions = DEFAULT_ASSUMPTIONS | measured_costs(args.results)
+    except (OSError, ValueError, KeyError) as error:
+        parser.error(f"{args.results} does not contain the results of `make city`: {error!r}")
     for override in args.set:
         name, _, value = override.partition("=")
         if name not in assumptions:
@@ -112,11 +177,11 @@ def main() -> None:
     print_row("insured people, millions", [people / 1e6 for people in columns])
     for kind in volumes(columns[0], assumptions):
         print_row(
-            f"{kind}: pairs, millions", [volumes(people, assumptions)[kind][0] / 1e6 for people in columns]
+            f"{kind}: pairs, millions", [volumes(people, assumptions)[kind].pairs / 1e6 for people in columns]
         )
         print_row(
             f"{kind}: changes per day, thousands",
-            [volumes(people, assumptions)[kind][1] / 1e3 for people in columns],
+            [volumes(people, assumptions)[kind].changes / 1e3 for people in columns],
         )
     for name in requirements(columns[0], assumptions):
         print_row(name, [requirements(people, assumptions)[name] for people in columns])

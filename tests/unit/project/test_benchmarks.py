@@ -47,6 +47,46 @@ def test_each_benchmark_produces_complete_rows(tmp_path: Path) -> None:
         assert row["name"] in result.stdout
 
 
+@pytest.mark.slow
+@pytest.mark.full
+@pytest.mark.usefixtures("fresh_postgresql")  # skips the test if PostgreSQL is not installed
+def test_city_produces_the_results_that_the_sizing_needs(tmp_path: Path) -> None:
+    file = tmp_path / "city.json"
+    command = [
+        sys.executable,
+        "-m",
+        "benchmarks.city",
+        "--pairs",
+        "1000",
+        "--idle",
+        "0.1",
+        "--json",
+        str(file),
+    ]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False)
+    assert result.returncode == 0, result.stderr
+    assert orjson.loads(file.read_bytes())["migration"]["slots_created"] == 200
+    assert sizing("--results", str(file))["first migration, hours"] > 0
+
+
+def sizing(*arguments: str) -> dict[str, float]:
+    """Return the estimates for 13 million people by label."""
+    command = [sys.executable, "deploy/sizing.py", "--people", "13e6", *arguments]
+    lines = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.splitlines()
+    return {
+        label.strip(): float(value.replace(",", "")) for label, _, value in (s.rpartition(" ") for s in lines)
+    }
+
+
+def test_sizing_follows_the_history_the_horizon_and_the_rate_limit() -> None:
+    default, hours = sizing(), "first migration, hours"
+    assert default["of which unlinked patients, millions"] > 0
+    assert sizing("--set", "results_a_year=60")[hours] > default[hours]
+    assert sizing("--set", "calls_a_minute=600")[hours] > default[hours]
+    limited = sizing("--set", "horizon_days=365")
+    assert all(limited[name] < default[name] for name in (hours, "state, GB", "nightly audit, process hours"))
+
+
 def run_benchmarks(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> None:
     """Run the benchmarks in this process, because a new process would take seconds to start.
 

@@ -1,0 +1,108 @@
+"""Migrate a generated city on PostgreSQL, audit it, and measure idle time and peak traffic.
+
+Usage: `make city ARGS="--pairs 1000000 --json FILE"`. The benchmark starts its own PostgreSQL server and
+needs about 10 KB of temporary disk space per pair. `deploy/sizing.py --results FILE` derives its estimates
+from the JSON file.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import orjson
+import psycopg
+
+from benchmarks.city.installation import installed
+from benchmarks.city.phases import Figures, Phases
+from benchmarks.city.population import DAY, PER_PERSON, Population
+
+SERVICES = Path(__file__).parents[2] / "tools" / "services.py"
+MIN_PAIRS = 1_000
+
+
+@contextmanager
+def postgresql(folder: Path) -> Iterator[tuple[str, int]]:
+    """Run a PostgreSQL server until the block exits. Yield its URL and the ID of its main process."""
+    command = [sys.executable, str(SERVICES), "--folder", str(folder)]
+    try:
+        started = subprocess.run(
+            [*command, "start", "postgresql"], check=True, stdout=subprocess.PIPE, text=True
+        )
+        url = started.stdout.strip().partition("=")[2]
+        with psycopg.connect(url) as connection:
+            stat = Path(f"/proc/{connection.info.backend_pid}/stat").read_text()
+        yield url, int(stat.rpartition(")")[2].split()[1])
+    finally:
+        subprocess.run([*command, "stop"], check=True)
+
+
+async def measure(folder: Path, url: str, server_pid: int, args: argparse.Namespace) -> dict[str, Figures]:
+    """Run the phases, and print the figures of each as soon as it ends."""
+    results: dict[str, Figures] = {}
+
+    def report(phase: str, figures: Figures) -> None:
+        results[phase] = {name: round(value, 4) for name, value in figures.items()}
+        print(
+            phase,
+            *(f"  {name:<30}{value:>14,.6g}" for name, value in results[phase].items()),
+            sep="\n",
+            flush=True,
+        )
+
+    population = Population(
+        args.pairs // sum(PER_PERSON.values()), int(time.time()) // DAY * DAY, args.copied
+    )
+    report("setup", {"workers": args.workers, "copied": args.copied, "cores": os.cpu_count() or 0})
+    async with installed(folder, population, url) as city:
+        phases = Phases(city, server_pid, args.workers)
+        report("migration", await phases.migrate())
+        async with phases.serving():
+            report("idle", await phases.idle(args.idle))
+            report("full_audit", await phases.audit("full"))
+            report("peak", await phases.peak())
+            report("nightly_audit", await phases.audit("nightly"))
+    nightly, full = results["nightly_audit"], results["full_audit"]
+    names = ("cpu_seconds", "calls", "records_downloaded")
+    report("nightly_to_full", {name: nightly[name] / full[name] for name in names})
+    return results
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="make city", description=__doc__)
+    parser.add_argument("--pairs", type=int, default=100_000, help="number of records in EMIAS")
+    parser.add_argument("--workers", type=int, default=1, help="number of medmost processes")
+    parser.add_argument(
+        "--idle", type=float, default=60, help="seconds for which to measure the idle service"
+    )
+    parser.add_argument(
+        "--copied",
+        type=float,
+        default=0.0,
+        help="share of the records that Gosuslugi has before the migration",
+    )
+    parser.add_argument("--json", type=Path, help="file to write the results to")
+    args = parser.parse_args()
+    if args.pairs < MIN_PAIRS or args.workers < 1 or args.idle <= 0 or not 0 <= args.copied <= 1:
+        parser.error(f"--pairs must be at least {MIN_PAIRS}, --workers and --idle positive, --copied 0 to 1")
+    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))  # also stop the servers
+    with (
+        tempfile.TemporaryDirectory(prefix="medmost-city-") as name,
+        postgresql(Path(name) / "server") as server,
+    ):
+        results = asyncio.run(measure(Path(name), *server, args))
+    if args.json:
+        args.json.write_bytes(orjson.dumps(results, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,229 @@
+"""The phases of the benchmark. Each returns its figures and raises `RuntimeError` if the result is wrong."""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime
+from itertools import count, islice
+from typing import Final
+
+import aiohttp
+import orjson
+import psycopg
+from standardwebhooks import Webhook
+
+from benchmarks.city.installation import Installation, cpu_seconds, peak_memory_mb
+from benchmarks.city.population import KINDS, document, mappings
+from benchmarks.city.systems import E, G
+
+Figures = dict[str, float]
+PEAK_PER_SECOND: Final = 145
+"""The changes per second in the busiest hour of a city of 13 million people."""
+DAILY_CHANGES_PER_PAIR: Final = 0.007
+"""A day's changes as a share of the stored pairs, in the same city with three years of history."""
+MIN_CHANGES: Final = 50
+WAIT_SECONDS: Final = 600.0
+
+
+class Phases:
+    """The measurements of one installation. `server_pid` is the main process of its PostgreSQL server."""
+
+    def __init__(self, city: Installation, server_pid: int, workers: int) -> None:
+        self._city, self._server_pid = city, server_pid
+        self._workers = [("worker", "--roles", "deliver,audit")] * (workers - 1)
+        self._pairs = sum(map(city.population.count, KINDS))
+        self._service: list[subprocess.Popen[bytes]] = []
+
+    def _server_seconds(self) -> float:
+        return cpu_seconds(self._server_pid, children=True)
+
+    def _calls(self) -> int:
+        return sum(system.calls.total() for system in self._city.systems.values())
+
+    def _listed(self) -> int:
+        return sum(system.listed for system in self._city.systems.values())
+
+    async def migrate(self) -> Figures:
+        """Read the policies, import the links, and migrate the rest. The migration includes its audit."""
+        city, target = self._city, self._city.systems[G]
+        await city.command("status", codes=(0, 1))  # creates the schema
+        started_at, server_seconds = time.monotonic(), self._server_seconds()
+        commands = [await city.command("sync", "--kind", "policy"), await city.link_patients()]
+        async with city.running(*self._workers) as workers:
+            commands.append(await city.command("migrate"))
+            seconds = time.monotonic() - started_at
+            cpu = [command.cpu_seconds for command in commands] + [cpu_seconds(w.pid) for w in workers]
+            memory = [command.memory_mb for command in commands] + [peak_memory_mb(w.pid) for w in workers]
+        self._check_copies()
+        searched = target.writes["visit"]  # the only kind here whose creates need a search
+        figures = {
+            "pairs": self._pairs,
+            "writes": target.writes.total(),
+            "seconds": seconds,
+            "cpu_ms_per_pair": 1000 * sum(cpu) / self._pairs,
+            "database_cpu_ms_per_pair": 1000 * (self._server_seconds() - server_seconds) / self._pairs,
+            "peak_memory_mb": max(memory),
+            "calls": self._calls(),
+            "slots_created": target.writes["slot"],
+            "slot_calls": target.calls["slot"],
+            "calls_per_searched_create": target.calls["visit"] / max(1, searched),
+            "calls_per_bulk_create": (target.calls.total() - target.calls["visit"])
+            / max(1, target.writes.total() - searched),
+        }
+        return figures | self._sizes()
+
+    def _check_copies(self) -> None:
+        population, target = self._city.population, self._city.systems[G]
+        for kind in KINDS:
+            expected = sum(population.is_synchronized(kind, n) for n in range(population.count(kind)))
+            collection = target.collections[kind]
+            if len(collection) != expected or collection.duplicates():
+                raise RuntimeError(
+                    f"Gosuslugi has {len(collection)} of {expected} records of the kind {kind}, "
+                    f"with {collection.duplicates()} duplicates"
+                )
+
+    def _query(self, query: str) -> list[float]:
+        with psycopg.connect(self._city.environ["MEDMOST_STATE__URL"]) as connection:
+            return [float(value or 0) for value in connection.execute(query.encode()).fetchone() or ()]
+
+    def _table_bytes(self) -> list[float]:
+        """Return the size of the journal and of all other tables, with their indexes."""
+        size = "SUM(pg_total_relation_size(relid)) FILTER (WHERE relname {} 'journal%')"
+        return self._query(
+            f"SELECT {size.format('LIKE')}, {size.format('NOT LIKE')} FROM pg_stat_user_tables"
+        )
+
+    def _sizes(self) -> Figures:
+        journal, others = self._table_bytes()
+        body = "COALESCE(length(g_body), 0) + COALESCE(length(e_body), 0)"
+        unlinked_share, unlinked_body, body_bytes = self._query(
+            f"SELECT AVG((state = 'no_consent')::int), AVG({body}) FILTER (WHERE state = 'no_consent'), "
+            f"AVG({body}) FROM pair"
+        )
+        # A pair of an unlinked patient has the same rows and indexes as the others, but almost no body.
+        unlinked = others / self._pairs - body_bytes + unlinked_body
+        linked = (others / self._pairs - unlinked * unlinked_share) / (1 - unlinked_share)
+        return {
+            "kb_per_pair": (journal + others) / self._pairs / 1000,
+            "kb_per_synchronized_pair": linked / 1000,
+            "kb_per_unlinked_pair": unlinked / 1000,
+            "journal_kb_per_pair": journal / self._pairs / 1000,
+        }
+
+    @asynccontextmanager
+    async def serving(self) -> AsyncIterator[None]:
+        """Run the service for the remaining phases, so that their figures exclude the start of a process."""
+        self._city.choose_console_port()
+        async with self._city.running(("run",), *self._workers) as self._service:
+            async with aiohttp.ClientSession() as session:
+                await _until(lambda: self._is_ready(session, self._service[0]), "medmost did not start")
+            await self._city.command("sync")  # waits for the first polling cycle, which is not idle time
+            await self._city.command("audit", "--kind", "organization")  # loads the audit's libraries
+            yield
+
+    def _used_seconds(self) -> float:
+        """Return the CPU time of the service and the database so far."""
+        return sum(cpu_seconds(process.pid) for process in self._service) + self._server_seconds()
+
+    def _service_memory_mb(self) -> float:
+        return max(peak_memory_mb(process.pid) for process in self._service)
+
+    async def idle(self, seconds: float) -> Figures:
+        before = self._used_seconds()
+        await asyncio.sleep(seconds)
+        return {"cpu_seconds_per_minute": (self._used_seconds() - before) * 60 / seconds}
+
+    async def audit(self, scope: str) -> Figures:
+        """Run an audit in the service, which executes the commands of its configuration directory."""
+        started_at, before, calls, listed = (
+            time.monotonic(),
+            self._used_seconds(),
+            self._calls(),
+            self._listed(),
+        )
+        await self._city.command("audit", "--scope", scope)
+        cpu = self._used_seconds() - before
+        return {
+            "seconds": time.monotonic() - started_at,
+            "cpu_seconds": cpu,
+            "cpu_ms_per_record": 1000 * cpu / (self._listed() - listed),
+            "peak_memory_mb": self._service_memory_mb(),
+            "calls": self._calls() - calls,
+            "records_downloaded": self._listed() - listed,
+        }
+
+    async def peak(self) -> Figures:
+        """Send a day's changes at the rate of the busiest hour."""
+        before, journal_bytes = self._used_seconds(), self._table_bytes()[0]
+        async with aiohttp.ClientSession() as session:
+            figures = await self._send_changes(session)
+        return figures | {
+            "cpu_ms_per_change": 1000 * (self._used_seconds() - before) / figures["changes"],
+            "journal_kb_per_change": (self._table_bytes()[0] - journal_bytes) / figures["changes"] / 1000,
+        }
+
+    async def _is_ready(self, session: aiohttp.ClientSession, service: subprocess.Popen[bytes]) -> bool:
+        if service.poll() is not None:
+            raise RuntimeError(f"medmost run exited with {service.returncode}: {self._city.log()}")
+        try:
+            async with session.get(f"{self._city.console}/health/ready") as response:
+                return response.ok
+        except aiohttp.ClientConnectionError:
+            return False
+
+    async def _send_changes(self, session: aiohttp.ClientSession) -> Figures:
+        """Close slots and add results in EMIAS, announce each by webhook, and wait for its delivery."""
+        population, target = self._city.population, self._city.systems[G]
+        total = max(MIN_CHANGES, round(self._pairs * DAILY_CHANGES_PER_PAIR))
+        first = population.count("result")
+        results = islice((n for n in count(first) if population.is_synchronized("result", n)), total // 3)
+        changes = [("result", number) for number in results]
+        changes += [("slot", number) for number in range(total - len(changes))]
+        started_at, writes, calls = time.monotonic(), target.writes.total(), self._calls()
+        async with asyncio.TaskGroup() as group:
+            for position, (kind, number) in enumerate(changes):
+                await asyncio.sleep(max(0.0, started_at + position / PEAK_PER_SECOND - time.monotonic()))
+                group.create_task(self._change(session, kind, number))
+
+        async def is_delivered() -> bool:
+            return target.writes.total() - writes >= total
+
+        await _until(is_delivered, "the changes were not delivered")
+        return {
+            "changes": total,
+            "changes_per_second": total / (time.monotonic() - started_at),
+            "calls_per_change": (self._calls() - calls) / total,
+        }
+
+    async def _change(self, session: aiohttp.ClientSession, kind: str, number: int) -> None:
+        fields, collection = (
+            self._city.population.fields(kind, number),
+            self._city.systems[E].collections[kind],
+        )
+        if kind == "slot":
+            doc = collection.put(document(kind, E, fields | {"status": "busy"}), number)
+        else:
+            doc = collection.put(document(kind, E, fields))
+        name, now = mappings()[kind].kind.collection, datetime.now(UTC)
+        body = orjson.dumps({"collection": name, "id": doc["id"], "version": doc["version"], "record": doc})
+        webhook_id = f"{name}-{doc['id']}-{doc['version']}"
+        headers = {
+            "webhook-id": webhook_id,
+            "webhook-timestamp": str(int(now.timestamp())),
+            "webhook-signature": Webhook(self._city.webhook_secret).sign(webhook_id, now, body.decode()),
+        }
+        async with session.post(f"{self._city.console}/hooks/emias", data=body, headers=headers) as response:
+            response.raise_for_status()
+
+
+async def _until(condition: Callable[[], Awaitable[bool]], failure: str) -> None:
+    deadline = time.monotonic() + WAIT_SECONDS
+    while not await condition():
+        if time.monotonic() > deadline:
+            raise RuntimeError(failure)
+        await asyncio.sleep(0.05)

@@ -23,7 +23,8 @@ from medmost.features.status.schemas import ShowStatus
 from medmost.features.users.schemas import AddUser
 from medmost.server.run import serve_app
 from medmost.store.channels import policy_checks
-from medmost.terminal.output import lang, print_localized, progress_bars
+from medmost.terminal.output import lang, print_localized
+from medmost.terminal.progress import show_progress
 from medmost_demo.channel_activity import Body, book_visit, complete_requests, export
 
 SIMULATOR_FLAGS: Final = ("--documents", "--hub", "--ferzl", "--events")
@@ -82,7 +83,7 @@ async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event
     """Send data through every channel, audit both systems and print the counts. Return the exit code."""
     server = asyncio.create_task(serve_app(app, stop))
     try:
-        with progress_bars() as progress:
+        with show_progress() as progress:
             await run(app, ImportLinks(consents), progress)
         await _wait_for(lambda: _is_idle(app), server)
         await _act(app, {consent["policy_number"] for consent in consents})

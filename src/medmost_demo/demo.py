@@ -38,7 +38,8 @@ from medmost.server.run import serve_app
 from medmost.store.backends.sqlite_lock import StateLock
 from medmost.store.records import links
 from medmost.terminal.formatting import format_counts
-from medmost.terminal.output import lang, localized, out, print_error, print_localized, progress_bars
+from medmost.terminal.output import lang, localized, out, print_error, print_localized
+from medmost.terminal.progress import show_progress
 from medmost_demo import channels
 from medmost_demo.fhir_clinic import fhir_server, fill
 from medmost_demo.fhir_data import FhirData
@@ -344,7 +345,7 @@ async def tell_connected(app: App, people: list[dict[str, Any]], portal: str) ->
 async def once(app: App, people: list[dict[str, Any]], began: float) -> int:
     """Links, migrates, delivers, audits, tells."""
     rows = consents(people)
-    with progress_bars() as progress:
+    with show_progress() as progress:
         linked = await run(app, ImportLinks(rows), progress)
         moved = await run(app, Migrate(compare=False), progress)
         audited = await run(app, AuditNow(lang=lang()), progress)
@@ -406,7 +407,7 @@ async def live(
     running = asyncio.create_task(serve_app(app, stop))
     newcomer = newcomer_of(people)
     connected = [one for one in people if one is not newcomer]
-    with progress_bars() as progress:
+    with show_progress() as progress:
         await run(app, ImportLinks(consents(connected)), progress)
     telling = asyncio.create_task(tell_connected(app, people, f"http://127.0.0.1:{gosuslugi}"))
     for port in (gosuslugi, emias) if options.emias is None else (gosuslugi,):

@@ -25,7 +25,8 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.load import shipped
 from medmost.terminal.formatting import translations
-from medmost.terminal.output import lang, localized, out, print_localized, progress_bars
+from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.progress import show_progress
 from medmost_demo.fhir_clinic import put_all
 from medmost_demo.fhir_files import Dataset, add_fictional_identifiers, batches, read_directory
 
@@ -95,7 +96,7 @@ class FhirData:
             {"oid": str(account), "policy_number": policy, "consent": {"text": "демонстрационное согласие"}}
             for account, policy in enumerate(self._policies, FIRST_ACCOUNT)
         ]
-        with progress_bars() as progress:
+        with show_progress() as progress:
             if consents:
                 await run(app, ImportLinks(consents), progress)
             migrated = await run(app, Migrate(compare=False), progress)

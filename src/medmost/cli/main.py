@@ -31,15 +31,14 @@ from medmost.features.state.cli import back_up_state, print_restored, restore_su
 from medmost.features.status.cli import (
     print_shift,
     print_status,
-    print_status_plain,
     print_synced,
-    print_synced_plain,
 )
 from medmost.features.status.schemas import ShowShift, ShowStatus, SyncNow
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import act, ask, finish
 from medmost.terminal.options import AlwaysJson, Config, Json, Kind
 from medmost.terminal.output import as_json, out, print_error, print_localized
+from medmost.terminal.progress import show_progress
 
 app = typer.Typer(
     cls=Commands,
@@ -101,8 +100,9 @@ def _print_version(requested: bool) -> None:
 
 @app.callback()
 def options(
+    context: typer.Context,
     config: Config = None,
-    _language: Annotated[  # `run_commands` applies it, because the help needs it earlier
+    language: Annotated[
         str,
         typer.Option(
             "--lang",
@@ -116,6 +116,9 @@ def options(
         typer.Option("--version", help="показать версию и выйти", callback=_print_version, is_eager=True),
     ] = False,
 ) -> None:
+    source = context.get_parameter_source("language")
+    if source is not None and source.name != "DEFAULT":  # otherwise the locale decides
+        os.environ["MEDMOST_LANG"] = language
     if config is not None:
         os.environ["MEDMOST_CONFIG"] = str(config)
 
@@ -164,7 +167,7 @@ def init(
     if json:
         finish((0, {"folder": str(folder.resolve())}), json)
     print_localized(
-        f"Готово: {folder.resolve()}. Дальше: medmost access проведёт по регистрации",
+        f"Готово: {folder.resolve()}. Следующий шаг — регистрация: medmost access",
         f"Done: {folder.resolve()}. Next, medmost access guides you through registration",
     )
 
@@ -219,7 +222,7 @@ def sync(config: Config = None, kind: Kind = None, json: Json = False) -> None:
 
     Код возврата 1, если возникли ошибки или данные не синхронизированы.
     """
-    ask(config, SyncNow(kind=kind), json, print_synced_plain, at_terminal=print_synced)
+    ask(config, SyncNow(kind=kind), json, print_synced)
 
 
 @app.command()
@@ -228,7 +231,7 @@ def status(config: Config = None, json: Json = False) -> None:
 
     Код возврата 1, если система недоступна или данные не синхронизированы.
     """
-    ask(config, ShowStatus(), json, print_status_plain, at_terminal=print_status)
+    ask(config, ShowStatus(), json, print_status)
 
 
 @app.command()
@@ -322,7 +325,9 @@ def restore(
     """
     from medmost.features.state.restore import restore_state
 
-    restored = restore_state(load_command_config(config), file)
+    settings = load_command_config(config)
+    with show_progress("restore"):
+        restored = restore_state(settings, file)
     finish((0, restore_summary(restored)), json, print_restored)
 
 

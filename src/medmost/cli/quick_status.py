@@ -43,10 +43,10 @@ def quick_status(args: Sequence[str]) -> int | None:
         sys.stdout.write(orjson.dumps(status, option=orjson.OPT_INDENT_2).decode() + "\n")
     else:
         from medmost.config.system_files import use_configured_titles
-        from medmost.features.status.cli import print_status, print_status_plain
+        from medmost.features.status.cli import print_status
 
         use_configured_titles(config)
-        (print_status if sys.stdout.isatty() else print_status_plain)(status)
+        print_status(status)
     return code
 
 

@@ -24,7 +24,7 @@ _COUNTED_KEYS: Final = frozenset({"links", "refused"})
 _VERBATIM_KEYS: Final = frozenset(
     "reason user contact organization code consent count number objects level findings repaired read "
     "new passed failed "
-    "run conflict bulk comparison revoked tag".split()
+    "run conflict bulk comparison revoked tag cli_uid".split()
 )
 
 
@@ -65,7 +65,7 @@ def details(
     lines = [
         (name, format_value(name, value))
         for name, value in entry.items()
-        if value and name not in _HIDDEN_KEYS
+        if (value or name == "cli_uid") and name not in _HIDDEN_KEYS  # the UID of root is 0
     ]
     return [(texts.get(f"detail_{name}", ""), formatted) for name, formatted in lines if formatted]
 

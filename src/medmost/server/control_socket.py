@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
+import struct
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
@@ -18,6 +20,7 @@ import orjson
 from medmost.domain.errors import MedmostError
 from medmost.files.access import to_file_error
 from medmost.operations.progress import Operate
+from medmost.store.history.journal import CLI_UID
 from medmost.terminal.control_client import LINE_LIMIT, SOCKET, message_line, short_socket_path
 
 LAST_SECONDS = 2.0
@@ -41,6 +44,7 @@ async def serve_control(folder: Path, operate: Operate) -> AsyncIterator[None]:
         try:
             line = await reader.readline()
             if line:
+                CLI_UID.set(_peer_uid(writer))
                 await _answer(orjson.loads(line), writer, operate)
         except (ConnectionError, orjson.JSONDecodeError) as error:
             import structlog  # imported lazily because clients do not need it
@@ -62,6 +66,15 @@ async def serve_control(folder: Path, operate: Operate) -> AsyncIterator[None]:
             server.close()
             path.unlink(missing_ok=True)
             await _end(running)
+
+
+def _peer_uid(writer: asyncio.StreamWriter) -> int | None:
+    """Return the user ID of the connected process, as the kernel reports it."""
+    if not hasattr(socket, "SO_PEERCRED"):  # available only on Linux
+        return None
+    credentials = writer.get_extra_info("socket").getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
+    _pid, uid, _gid = struct.unpack("iII", credentials)
+    return int(uid)
 
 
 async def _end(tasks: set[asyncio.Task[Any]]) -> None:

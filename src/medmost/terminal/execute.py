@@ -7,6 +7,7 @@ under the state lock.
 from __future__ import annotations
 
 import os
+import pwd
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -17,7 +18,8 @@ import typer
 from medmost.domain.errors import MedmostError
 from medmost.operations.progress import Progress
 from medmost.terminal.config import load_command_config
-from medmost.terminal.output import as_json, err, localized, print_error, progress_bars
+from medmost.terminal.output import as_json, err, localized, print_error
+from medmost.terminal.progress import STEP_TITLES, show_progress
 
 if TYPE_CHECKING:
     from medmost.config import Config
@@ -42,7 +44,7 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
     args = msgspec.to_builtins(request)
     try:
         config = load_command_config(folder)
-        with progress_bars() as progress:
+        with show_progress(request.operation if request.operation in STEP_TITLES else None) as progress:
             outcome = ask_running(config.folder, request.operation, args, progress)
             if outcome is not None:
                 return outcome
@@ -86,8 +88,8 @@ def finish(
     Args:
         outcome: The exit code and the result.
         json: Whether to print JSON instead of using a formatter.
-        shown: The default formatter, used for pipes and files. If None, the result is printed as JSON.
-        at_terminal: The formatter to prefer if stdout is a terminal.
+        shown: A formatter for terminals, pipes and files alike.
+        at_terminal: A formatter for a command that prints JSON into a pipe, which scripts rely on.
         limit: The requested number of rows. If the result reaches it, a message on stderr warns that the list
             may be truncated.
     """
@@ -102,13 +104,21 @@ def finish(
         as_json(result)
     if limit and isinstance(result, list) and len(result) >= limit:
         ru = f"Показаны первые {len(result)}; список может быть длиннее, см. --limit"
-        err.print(localized(ru, f"The first {len(result)} are shown; there may be more, see --limit"))
+        err.print(localized(ru, f"Showing the first {len(result)}. There may be more; see --limit"))
     raise typer.Exit(code)
 
 
 def actor() -> str:
-    """Return the operating system user to record in the journal."""
-    return os.environ.get("SUDO_USER") or os.environ.get("USER") or "operator"
+    """Return the name of the operating system user to record in the journal.
+
+    Containers and cron jobs often have no `USER` variable, and their user ID may have no name.
+    """
+    if name := os.environ.get("SUDO_USER") or os.environ.get("USER"):
+        return name
+    try:
+        return pwd.getpwuid(os.getuid()).pw_name
+    except KeyError:
+        return f"uid:{os.getuid()}"
 
 
 def exit_for_error(error: MedmostError) -> typer.Exit:
@@ -141,7 +151,9 @@ async def _perform_locally(
     from medmost.bootstrap import open_app
     from medmost.dispatch import operate
     from medmost.logging import configure
+    from medmost.store.history.journal import CLI_UID
 
     configure(json=False)
     async with open_app(config, changing_channels=operation in PREPARES_CHANNELS, for_command=True) as app:
+        CLI_UID.set(os.getuid())
         return await operate(app, operation, args, progress)

@@ -11,7 +11,7 @@ from rich.table import Table
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.domain.values.moscow_time import moscow_time
 from medmost.i18n.names import kind_name, system_name
-from medmost.terminal.output import lang, out
+from medmost.terminal.output import lang
 
 
 def translations() -> Mapping[str, str]:
@@ -26,13 +26,6 @@ def display_name(name: str) -> str:
     return system_name(name, lang()) if name in SYSTEM_NAMES else kind_name(name, lang())
 
 
-def terminal_name(name: str) -> str:
-    """Return the display name of a system, data type or stage, or `name` itself if output is piped."""
-    if not out.is_terminal:
-        return name
-    return stage(name) if display_name(name) == name else display_name(name)
-
-
 def stage(name: str) -> str:
     """Return the display name of a stage."""
     from medmost.i18n.texts import stage_name
@@ -45,7 +38,7 @@ def at(moment: float | str | None) -> str:
     if moment is None or moment == "":
         return "–"
     seconds = datetime.fromisoformat(moment).timestamp() if isinstance(moment, str) else moment
-    return moscow_time(seconds)
+    return moscow_time(seconds, lang())
 
 
 def table(*columns: str) -> Table:
@@ -57,7 +50,7 @@ def table(*columns: str) -> Table:
 
 
 def format_counts(numbers: Mapping[str, Any], prefix: str = "") -> str:
-    """Format the nonzero counts with their translated labels, as in `противоречие 8, не читается 4`."""
+    """Format the nonzero counts with their translated labels, as in `конфликт 8, ошибка в данных 4`."""
     labels = translations()
     return ", ".join(
         f"{labels.get(prefix + name, name)} {number}" for name, number in numbers.items() if number

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from medmost.domain.pair_ids import parse_pair_id
+
 if TYPE_CHECKING:
     from medmost.domain.values.moscow_time import Span
 
@@ -29,6 +31,14 @@ Until = Annotated[
     datetime | None,
     typer.Option("--until", formats=_DATE_FORMATS, help="по эту дату включительно (по московскому времени)"),
 ]
+
+
+def pair_id(text: str) -> int:
+    """Parse a pair ID given on the command line, with or without its prefix."""
+    pair = parse_pair_id(str(text))
+    if pair is None:
+        raise typer.BadParameter(f"{text!r} is not a pair ID")
+    return pair
 
 
 def days(since: datetime | None, until: datetime | None) -> Span:

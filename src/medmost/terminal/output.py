@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
+import textwrap
 from typing import Any, Literal
 
 import orjson
 from rich.console import Console
+from rich.text import Text
 
 from medmost.domain.errors import MedmostError
-from medmost.operations.progress import Progress as Report
 
 LOCALE_VARIABLES = ("LC_ALL", "LC_MESSAGES", "LANG")
 """The variables that select the language of messages, in POSIX order of precedence."""
@@ -55,6 +54,14 @@ def print_localized(ru: str, en: str, *, style: str = "") -> None:
     out.print(localized(ru, en), style=style)
 
 
+def print_wrapped(prefix: str, text: str, *, prefix_style: str = "", style: str = "") -> None:
+    """Print a paragraph with a hanging indent. Lines are broken only between words."""
+    lines = textwrap.wrap(
+        text, max(20, out.width - len(prefix)), break_long_words=False, break_on_hyphens=False
+    )
+    out.print(Text.assemble((prefix, prefix_style), (f"\n{' ' * len(prefix)}".join(lines), style)))
+
+
 def print_error(error: MedmostError) -> None:
     """Print an error to stderr."""
     err.print(error.text(lang()), style="red")
@@ -62,34 +69,3 @@ def print_error(error: MedmostError) -> None:
 
 def as_json(value: Any) -> None:
     out.print(orjson.dumps(value, option=orjson.OPT_INDENT_2).decode())
-
-
-@contextmanager
-def progress_bars() -> Iterator[Report]:
-    """Yield a callback that displays a progress bar for each step. Disabled if stderr is not a terminal."""
-    from rich.progress import (
-        BarColumn,
-        MofNCompleteColumn,
-        Progress,
-        TaskID,
-        TextColumn,
-        TimeElapsedColumn,
-    )
-
-    from medmost.i18n.formatting import step_name
-
-    columns = (
-        TextColumn("{task.description}", markup=False),
-        BarColumn(),
-        MofNCompleteColumn(),
-        TimeElapsedColumn(),
-    )
-    with Progress(*columns, console=err, transient=True, disable=not err.is_terminal) as progress:
-        tasks: dict[str, TaskID] = {}
-
-        def report(step: str, done: int, total: int | None) -> None:
-            if step not in tasks:
-                tasks[step] = progress.add_task(step_name(step, lang()), total=total)
-            progress.update(tasks[step], completed=done, total=total)
-
-        yield report

@@ -7,31 +7,32 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from medmost.domain.pair_ids import format_pair_id
 from medmost.terminal.formatting import display_name, translations
 from medmost.terminal.output import localized, out
 
 CONFIRMATIONS: Final = {
-    "acknowledged": ("Взято в работу", "Acknowledged"),
+    "acknowledged": ("Подтверждено", "Acknowledged"),
     "added": ("Добавлен пользователь", "User added"),
-    "applied": ("Действуют новые таблицы полей", "New mappings applied"),
+    "applied": ("Применены новые сопоставления полей", "New mappings applied"),
     "changed": ("Изменено", "Changed"),
-    "disabled": ("Больше не может войти", "Sign-in disabled"),
-    "dropped": ("Оставлено как есть", "Left unchanged"),
-    "enabled": ("Снова может войти", "Sign-in enabled"),
-    "ended": ("Поля больше не удерживаются", "Fields released"),
+    "disabled": ("Учётная запись заблокирована", "Sign-in disabled"),
+    "dropped": ("Доставка отменена", "Delivery discarded"),
+    "enabled": ("Учётная запись разблокирована", "Sign-in enabled"),
+    "ended": ("Поля разблокированы", "Fields released"),
     "file": ("Файл", "File"),
-    "forgotten": ("Забыто записей на стороне Госуслуг", "Gosuslugi records removed from the state"),
-    "judged": ("Решено", "Decided"),
+    "forgotten": ("Сброшено связей с записями Госуслуг", "Pairings with Gosuslugi records removed"),
+    "judged": ("Разобрано", "Reviewed"),
     "let_through": ("Пропущено изменений", "Changes allowed"),
-    "open_kind": ("Обмен продолжен", "Synchronization resumed"),
+    "open_kind": ("Синхронизация возобновлена", "Synchronization resumed"),
     "paused": ("Приостановлено", "Paused"),
-    "released": ("Обмен продолжен", "Synchronization resumed"),
-    "resolved": ("Решено противоречие", "Conflict resolved"),
-    "resumed": ("Снова работает", "Resumed"),
-    "retried": ("Отправляется снова", "Queued for retry"),
+    "released": ("Синхронизация возобновлена", "Synchronization resumed"),
+    "resolved": ("Разрешён конфликт", "Conflict resolved"),
+    "resumed": ("Возобновлено", "Resumed"),
+    "retried": ("Поставлено в очередь на повтор", "Queued for retry"),
     "revoked": ("Согласие отозвано, подключение", "Consent revoked, link"),
     "signed": ("Подпись принята, документ", "Signature accepted, document"),
-    "run": ("Итог принят", "Accepted"),
+    "run": ("Результат утверждён, запуск", "Signed off, run"),
 }
 
 
@@ -52,5 +53,7 @@ def print_confirmation(result: dict[str, Any]) -> None:
 
 def _format_item(item: Any) -> str:
     if isinstance(item, dict):  # a record that was checked again
-        return f"№ {item['pair']} ({translations().get('state_' + item['state'], item['state'])})"
+        return (
+            f"{format_pair_id(item['pair'])} ({translations().get('state_' + item['state'], item['state'])})"
+        )
     return display_name(str(item))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import pty
+import pwd
 import re
 import struct
 import sys
@@ -12,6 +13,7 @@ import termios
 from asyncio import create_subprocess_exec, to_thread
 from collections.abc import AsyncIterator
 
+import orjson
 import pytest
 import pytest_asyncio
 
@@ -43,10 +45,10 @@ async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Sys
         yield systems
 
 
-async def run_in_terminal(systems: Systems, lang: str, arguments: str) -> str:
+async def run_in_terminal(systems: Systems, lang: str, arguments: str, width: int = WIDTH) -> str:
     """Run a command on a pseudo-terminal and return its output, without progress and error messages."""
     leader, follower = pty.openpty()
-    fcntl.ioctl(follower, termios.TIOCSWINSZ, struct.pack("HHHH", 40, WIDTH, 0, 0))
+    fcntl.ioctl(follower, termios.TIOCSWINSZ, struct.pack("HHHH", 40, width, 0, 0))
     environ = {**os.environ, **systems.environ, "MEDMOST_CONFIG": str(systems.folder), "TERM": "xterm"}
     environ.pop("COLUMNS", None)
     process = await create_subprocess_exec(
@@ -101,9 +103,9 @@ async def test_pair_is_found_by_any_identifier(systems: Systems) -> None:
     number, gosuslugi, emias = (await policies_at_both(systems, 1))[0]
     output = await run_in_terminal(systems, "ru", f"pairs show {emias}")
     assert f"Госуслуги: {gosuslugi}" in output
-    pair_id = re.search("№ (\\d+)", output)
+    pair_id = re.search(r"P-(\d+)", output)
     assert pair_id is not None
-    for name in (gosuslugi, pair_id[1], f"Полис {number}"):
+    for name in (gosuslugi, pair_id[0], pair_id[1], f"Полис {number}"):
         assert await run_in_terminal(systems, "ru", f"pairs show {name}") == output, name
     assert pair_id[1] in await run_in_terminal(systems, "ru", f"pairs show {number}")
     conflicts = await ask(systems, "conflicts.list")
@@ -111,3 +113,31 @@ async def test_pair_is_found_by_any_identifier(systems: Systems) -> None:
     assert str(conflicts[0]["pair"]) in masked
     result = await command(systems, "pairs", "show", "nothing")
     assert (result.code, "MM-CLI-SEARCH" in result.err) == (2, True)
+
+
+@pytest.mark.parametrize("arguments", ["conflicts list", "link list", "runs list", "audit --period 7"])
+async def test_pipe_gets_the_same_words_as_a_terminal(systems: Systems, arguments: str) -> None:
+    in_terminal = await run_in_terminal(systems, "ru", arguments, width=300)
+    assert (await command(systems, *arguments.split())).out.split() == in_terminal.split()
+
+
+async def test_truncated_conflict_list_says_so(systems: Systems) -> None:
+    total = len(await ask(systems, "conflicts.list"))
+    assert total > 1
+    assert f"Показано 1 из {total}" in (await command(systems, "conflicts", "list", "--limit", "1")).out
+    result = await command(systems, "conflicts", "list", "--limit", "1", "--json")
+    assert (len(result.json()), "--limit" in result.err) == (1, True)
+
+
+async def test_journal_names_the_system_user_and_counts_imported_links(systems: Systems) -> None:
+    await command(systems, "resume", "visit", USER="", SUDO_USER="")
+    entry = orjson.loads((await command(systems, "journal", "export", "--act", "resume")).out.splitlines()[0])
+    assert (entry["actor"], entry["cli_uid"]) == (pwd.getpwuid(os.getuid()).pw_name, os.getuid())
+    counts = {row["act"]: row["count"] for row in (await ask(systems, "shift.show"))["acts"]}
+    assert counts["link.add"] == len(await ask(systems, "link.list")) > 1
+
+
+async def test_pair_option_accepts_the_prefix(systems: Systems) -> None:
+    plain, prefixed = [await command(systems, "pairs", "release", "--pair", id_) for id_ in ("7", "P-7")]
+    assert prefixed == plain
+    assert "MM-CLI-USAGE" not in prefixed.err

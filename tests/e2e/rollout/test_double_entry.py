@@ -17,7 +17,7 @@ import pytest
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.features.double_entry import review
-from medmost.features.runs.migration.cli import print_audit, print_audit_plain
+from medmost.features.runs.migration.cli import print_audit
 from medmost.store.controls import comparisons
 from medmost.terminal.output import out
 from support.console.server import app_of
@@ -68,11 +68,10 @@ async def test_audit_repair_requests_manual_entry(people: Clerks, tmp_path: Path
         assert (finding["what"], finding["plan"]) == ("missing_at_emias", "person enter_emias")
         assert finding["refs"]["gosuslugi"]
         assert "enter at EMIAS" in str(result["lines"])
-        for print_report in (print_audit_plain, print_audit):
-            with out.capture() as printed:
-                print_report(result)
-            assert "medmost entries list" in (text := printed.get())
-            assert "--repair" not in text
+        with out.capture() as printed:
+            print_audit(result)
+        assert "medmost entries list" in (text := printed.get())
+        assert "--repair" not in text
     assert people.here.emias.written() == []
 
 
@@ -84,11 +83,10 @@ async def test_audit_reports_that_stage_does_not_send(tmp_path: Path) -> None:
         request = {"kind": "organization", "repair": True, "lang": "en"}
         _, result = await operate(app_of(here, tmp_path), "audit", request, lambda *_: None)
         assert [row["stage"] for row in result["unsent"]] == ["shadow"]
-        for print_report in (print_audit_plain, print_audit):
-            with out.capture() as printed:
-                print_report({**result, "repaired": None})
-            assert "medmost stage show" in (text := printed.get())
-            assert "--repair" not in text
+        with out.capture() as printed:
+            print_audit({**result, "repaired": None})
+        assert "medmost stage show" in (text := printed.get())
+        assert "--repair" not in text
 
 
 async def test_typo_corrected_in_time_is_not_a_mismatch(people: Clerks) -> None:

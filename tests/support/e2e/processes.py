@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 import csv
 import os
+import re
 import signal
 import sys
 import time
@@ -318,6 +319,10 @@ async def stand(
 
 
 # ---------------------------------------------------------------- medmost
+PROGRESS_LINE = re.compile(r"^\[\d+:\d\d\] .*\n", re.MULTILINE)
+"""Progress lines are removed from stderr, because their presence depends on the machine's speed."""
+
+
 @dataclass(frozen=True)
 class Ran:
     """A command that has ended."""
@@ -348,7 +353,7 @@ async def command(where: Systems | Path, *arguments: str, within: float = 60.0, 
             raise AssertionError(f"medmost {' '.join(arguments)} took more than {within:g} s") from None
         out.seek(0)
         err.seek(0)
-        return Ran(code, out.read().decode(), err.read().decode())
+        return Ran(code, out.read().decode(), PROGRESS_LINE.sub("", err.read().decode()))
 
 
 async def ask(where: Systems, do: str, /, **args: Any) -> Any:

@@ -7,13 +7,14 @@ import pytest
 from medmost.domain.errors import Fatal
 from medmost.features.brakes import cli as brakes
 from medmost.features.checks.cli import print_findings
-from medmost.features.links.cli import print_links_plain
+from medmost.features.links.cli import print_links
 from medmost.features.mappings import diff_cli
 from medmost.features.notifications import cli as notices
 from medmost.features.status import cli as show
-from medmost.features.status.cli import print_status_plain, print_synced_plain
+from medmost.features.status.cli import print_status, print_synced
 from medmost.terminal.output import print_error
 
+COUNTS = ("pairs", "level", "behind", *show.REVIEW_STATES, *show.EXCLUDED_STATES)
 TEXTS = [
     "[/2025]",
     "список [red].csv",
@@ -51,14 +52,14 @@ def test_results_are_printed_verbatim(text: str, capsys: pytest.CaptureFixture[s
         lambda: print_findings(
             {"findings": [{"code": "MM-X", "severity": "problem", "ru": text, "en": text}]}
         ),
-        lambda: print_synced_plain(
+        lambda: print_synced(
             {
-                "errors": {f"policy {text}": "MM-X"},
+                "errors": {"policy emias": text},
                 "read": 0,
                 "status": {"systems": {}, "kinds": {}, "deliveries": {}},
             }
         ),
-        lambda: print_links_plain([{"id": 1, "state": "active", "oid": text, "policy_number": "1"}]),
+        lambda: print_links([{"id": 1, "state": "active", "oid": text, "policy_number": "1"}]),
         lambda: notices.print_test_results([{"name": text, "channel": "mailto", "taken": False}]),
         lambda: diff_cli.show_drift({"findings": [], "codes": [], "patches": {"policy": text}}),
         lambda: brakes.print_brakes([brake]),
@@ -73,8 +74,8 @@ def test_piped_tables_are_not_truncated(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
-    kind = dict.fromkeys(show.COLUMNS, 1_234_567_890)
-    print_status_plain({"systems": {}, "kinds": {"a_kind_with_a_long_name": kind}, "deliveries": {}})
+    kind = dict.fromkeys(COUNTS, 1_234_567_890) | {"stage": "full", "no_consent": 0, "foreign": 0}
+    print_status({"systems": {}, "kinds": {"a_kind_with_a_long_name": kind}, "deliveries": {}})
     printed = capsys.readouterr().out
-    assert printed.count("1234567890") == len(show.COLUMNS)
+    assert printed.count("1234567890") == len(COUNTS) - len(show.EXCLUDED_STATES)
     assert "a_kind_with_a_long_name" in printed

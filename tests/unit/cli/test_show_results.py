@@ -8,12 +8,16 @@ from typing import Any
 import pytest
 import typer
 
+from medmost.features.brakes.cli import print_brakes
+from medmost.features.checks.cli import print_findings
 from medmost.features.pairs.cli import print_review_list
+from medmost.features.stages.cli import print_stage_change
 from medmost.features.status import cli as show
-from medmost.features.status.cli import print_status_plain
+from medmost.features.status.cli import print_status
 from medmost.terminal import output, results
 from medmost.terminal.execute import finish
 
+COUNTS = ("pairs", "level", "behind", *show.REVIEW_STATES, *show.EXCLUDED_STATES)
 PAIR = {
     "pair": 17,
     "kind": "policy",
@@ -33,6 +37,7 @@ def test_waiting_records_are_printed_with_titles(capsys: pytest.CaptureFixture[s
     printed = capsys.readouterr().out
     assert "Полис" in printed
     assert "Дата рождения" in printed
+    assert "P-17" in printed
     assert "birth_date" not in printed
 
 
@@ -57,16 +62,16 @@ def test_narrow_terminal_does_not_truncate_numbers(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(output.out, "width", 80)
-    numbers = dict.fromkeys(show.COLUMNS, 1234567) | {"stage": "full"}
-    print_status_plain({"systems": {}, "kinds": {"organization": numbers}, "deliveries": {}})
-    assert capsys.readouterr().out.count("1234567") == len(show.COLUMNS) - 1
+    numbers = dict.fromkeys(COUNTS, 1234567) | {"stage": "full", "no_consent": 0, "foreign": 0}
+    print_status({"systems": {}, "kinds": {"organization": numbers}, "deliveries": {}})
+    assert capsys.readouterr().out.count("1234567") == len(COUNTS) - len(show.EXCLUDED_STATES)
 
 
 def test_status_lists_pauses_and_safety_stops(capsys: pytest.CaptureFixture[str]) -> None:
-    numbers = dict.fromkeys(show.COLUMNS, 0) | {"stage": "full"}
+    numbers = dict.fromkeys(COUNTS, 0) | {"stage": "full"}
     system = {"reachable": True, "token_seconds": None}
     stop = {"code": "MM-BRAKE-DELETE", "system": "emias", "kind": "policy"}
-    print_status_plain(
+    print_status(
         {
             "systems": {"gosuslugi": system, "emias": system | {"paused": True}},
             "kinds": {"policy": numbers, "visit": numbers | {"paused": True}},
@@ -75,8 +80,8 @@ def test_status_lists_pauses_and_safety_stops(capsys: pytest.CaptureFixture[str]
         }
     )
     printed = capsys.readouterr().out
-    assert "копятся: emias, visit\n" in printed
-    assert "MM-BRAKE-DELETE policy → emias\n" in printed
+    assert "в очереди: ЕМИАС, Записи на приём." in printed
+    assert "MM-BRAKE-DELETE: Полисы → ЕМИАС." in printed
 
 
 @pytest.mark.parametrize(("limit", "told"), [(2, True), (3, False), (None, False)])
@@ -88,3 +93,35 @@ def test_possibly_truncated_list_prints_a_warning(
     printed = capsys.readouterr()
     assert ("Показаны первые 2" in printed.err) is told
     assert "Показаны" not in printed.out
+
+
+def test_safety_stop_is_printed_in_words_and_moscow_time(capsys: pytest.CaptureFixture[str]) -> None:
+    stop = {"id": 1, "code": "MM-BRAKE-DELETES", "system": "emias", "kind": "policy"}
+    print_brakes([stop | {"since": "2026-12-25T18:47:14Z", "why": "deletes:45/20"}])
+    printed = capsys.readouterr().out
+    assert "25.12.2026 21:47" in printed
+    assert "45 при пороге 20" in printed
+
+
+def test_findings_are_marked_and_wrapped_between_words(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(output.out, "width", 40)
+    text = " ".join(["сертификат"] * 9)
+    print_findings(
+        {
+            "findings": [
+                {"code": "MM-X", "severity": level, "ru": text, "en": ""} for level in ("ok", "problem")
+            ]
+        }
+    )
+    printed = capsys.readouterr().out
+    assert max(map(len, printed.splitlines())) <= 40
+    assert printed.split() == f"✓ MM-X {text} ✗ MM-X {text}".split()
+
+
+def test_proposed_stage_names_the_next_command(capsys: pytest.CaptureFixture[str]) -> None:
+    print_stage_change(
+        {"policy": "shadow", "proposed": "full", "by": "anna", "next": "medmost stage approve"}
+    )
+    assert "(full). Другой пользователь должен выполнить: medmost stage approve" in capsys.readouterr().out

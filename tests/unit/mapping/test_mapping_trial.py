@@ -95,7 +95,7 @@ def test_long_value_is_truncated_in_table_but_complete_in_record(file: Path) -> 
         app, ["--lang", "en", "mapping", "try", "policy", str(file), "--from", "gosuslugi", *CONFIG]
     )
     table, record = result.stdout.split("EMIAS:\n")
-    assert "100000 signs in all" in table
+    assert "100000 characters in total" in table
     assert len(table) < 50_000
     assert orjson.loads(record)["lastName"] == "Я" * 100_000
 

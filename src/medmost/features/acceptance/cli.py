@@ -57,7 +57,7 @@ def _show(result: dict[str, Any]) -> None:
         )
         for ru, en in requirement["troubles"]:
             out.print(f"    {localized(ru, en)}")
-    good = localized("Испытания пройдены", "The tests are passed")
-    out.print(good if result["passed"] else localized("Испытания не пройдены", "The tests are not passed"))
+    good = localized("Испытания пройдены", "The tests passed")
+    out.print(good if result["passed"] else localized("Испытания не пройдены", "The tests failed"))
     for name in result.get("files", ()):
         out.print(name)

@@ -65,14 +65,14 @@ def try_(
     Код возврата 1, если проверка не пройдена.
     """
     if system not in tuple(Side):
-        raise typer.BadParameter(localized("нужно gosuslugi или emias", "gosuslugi or emias is needed"))
+        raise typer.BadParameter(localized("укажите gosuslugi или emias", "specify gosuslugi or emias"))
     request = TrySystem(side=Side(system), kind=kind, write=write, yes=yes)
     ask(config, request, json, _tried)
 
 
 def _checked(result: dict[str, Any]) -> None:
     title = localized(result["title"]["ru"], result["title"]["en"])
-    print_localized(f"{title}: файл верен", f"{title}: the file is right")
+    print_localized(f"{title}: ошибок в файле нет", f"{title}: the file is valid")
     for limit in result["limits"]:
         out.print(f"– {localized(limit['ru'], limit['en'])}")
 
@@ -85,6 +85,6 @@ def _tried(result: dict[str, Any]) -> None:
         why += (
             ""
             if step["promised"] or step["kept"]
-            else localized(" (файл этого не обещает)", " (not promised)")
+            else localized(" (не заявлено в файле системы)", " (not declared in the system file)")
         )
         out.print(Text.assemble(mark, f" {localized(step['ru'], step['en'])}{why}"))

@@ -8,13 +8,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
-from rich.text import Text
 
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.terminal.config import config_folder
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import as_json, err, localized, out, print_error, print_localized
+from medmost.terminal.output import as_json, err, localized, print_error, print_localized, print_wrapped
 
 if TYPE_CHECKING:
     from medmost.features.access.config_editor import Installation
@@ -82,7 +81,12 @@ def _prompt_for_missing(installation: Installation, status: RegistrationStatus) 
     from medmost.features.access.questions import BY_KEY
     from medmost.features.access.service import apply_answers
 
-    err.print(localized("Пустой ответ — вписать потом.", "Press Enter to skip a value and set it later."))
+    err.print(
+        localized(
+            "Нажмите Enter, чтобы пропустить значение и задать его позже.",
+            "Press Enter to skip a value and set it later.",
+        )
+    )
     keys = [key for step in status.steps if not step.done for key in step.asks]
     for key in keys:
         value = _prompt(BY_KEY[key])
@@ -117,12 +121,12 @@ def _print_status(status: RegistrationStatus, json: bool) -> None:
         as_json({"ready": status.ready, **data})
         return
     for step in status.steps:
-        icon = ("✓", "green") if step.done else ("✗", "red") if step.required else ("!", "yellow")
-        out.print(Text.assemble(icon, f" {localized(step.ru, step.en)}"))
+        mark, color = ("✓", "green") if step.done else ("✗", "red") if step.required else ("!", "yellow")
+        print_wrapped(f"{mark} ", localized(step.ru, step.en), prefix_style=color)
         if not step.done:
-            out.print(f"    {localized(step.todo_ru, step.todo_en)}")
+            print_wrapped("    ", localized(step.todo_ru, step.todo_en))
     for ru, en in status.warnings:
         print_localized(ru, en, style="bold red")
     if status.ready:
-        ready = ("Для связи с системами всё есть", "Both systems are configured")
-        print_localized(f"{ready[0]}. Дальше: medmost check", f"{ready[1]}. Next: medmost check")
+        ready = ("Доступ к обеим системам настроен", "Both systems are configured")
+        print_localized(f"{ready[0]}. Далее: medmost check", f"{ready[1]}. Next: medmost check")

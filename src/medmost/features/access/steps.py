@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from urllib.parse import urlsplit
 
 import msgspec
@@ -31,9 +32,12 @@ class AccessStep(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def console_url(installation: Installation) -> str:
-    """Return the base URL that both systems send their webhooks to."""
-    public = installation.value("medmost.toml", "console", "public_url")
-    host, port = (installation.value("medmost.toml", "console", key) for key in ("host", "port"))
+    """Return the base URL that both systems send their webhooks to. Variables override the file."""
+    public, host, port = (
+        os.environ.get(f"MEDMOST_CONSOLE__{key.upper()}")
+        or installation.value("medmost.toml", "console", key)
+        for key in ("public_url", "host", "port")
+    )
     return (public or f"http://{host or '127.0.0.1'}:{port or 8800}").rstrip("/")
 
 

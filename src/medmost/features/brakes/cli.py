@@ -12,9 +12,9 @@ from rich.text import Text
 from medmost.features.brakes.schemas import ListBrakes, ReleaseBrakes, ShowBrake
 from medmost.i18n.brakes import REASONS
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import display_name, table, terminal_name, translations
+from medmost.terminal.formatting import at, display_name, table, translations
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
 from medmost.terminal.results import OPERATIONS
 
 PAGE: Final = 100
@@ -55,7 +55,7 @@ def release(
 ) -> None:
     """Снять защитные остановки и возобновить синхронизацию."""
     if reason is None and not json and sys.stdin.isatty() and sys.stdout.isatty():
-        reason = typer.prompt(localized("Почему можно продолжить", "Why is it safe to resume"), default="")
+        reason = typer.prompt(localized("Обоснование", "Reason for resuming"), default="")
     request = ReleaseBrakes(ids=ids, reason=reason or "", only=only or [], kind=kind)
     act(config, request, json)
 
@@ -63,46 +63,60 @@ def release(
 def print_brakes(rows: list[dict[str, Any]]) -> None:
     """Print each active brake with its reason and the recommended action."""
     if not rows:
-        print_localized("Защитных остановок нет", "No safety stop is on")
+        print_localized("Защитных остановок нет", "No active safety stops")
+        return
+    from medmost.i18n.formatting import brake_in_words
+
+    labels = translations()
+    stops = table(
+        "ID",
+        localized("код", "code"),
+        localized("система", "system"),
+        labels["kind"],
+        localized("с", "since"),
+    )
+    for brake in rows:
+        kind = display_name(brake["kind"]) if brake["kind"] else localized("все", "all")
+        system = display_name(brake["system"]) or localized("обе", "both")
+        stops.add_row(str(brake["id"]), Text(brake["code"], "red"), system, kind, at(brake["since"]))
+    out.print(stops)
     for brake in rows:
         reason = REASONS[brake["code"]]
-        scope = " ".join(
-            map(
-                terminal_name,
-                filter(
-                    None, (brake["system"], brake["kind"] or localized("все типы данных", "all data types"))
-                ),
-            )
+        cause = localized(reason.ru, reason.en)
+        sentences = (
+            f"{cause[:1].upper()}{cause[1:]}",
+            brake_in_words(brake["why"], lang()),
+            localized(reason.do_ru, reason.do_en),
         )
-        details = f"  {scope}  {brake['since']}  {brake['why']}"
-        out.print(Text.assemble(f"{brake['id']}  ", (brake["code"], "red"), details))
-        out.print("   " + localized(f"{reason.ru}. {reason.do_ru}", f"{reason.en}. {reason.do_en}"))
+        text = " ".join(f"{part.rstrip('.')}." for part in sentences if part)
+        print_wrapped(f"{brake['id']}: ", text)
 
 
 def print_held_changes(brake: dict[str, Any]) -> None:
     """Print the changes that a brake holds, and the command that releases one of them."""
     print_brakes([brake])
     if not brake["rows"]:
-        print_localized("За ней ничего не ждёт", "Nothing waits behind it")
+        print_localized("Задержанных изменений нет", "No changes are held")
         return
-    counts = ", ".join(f"{terminal_name(kind)} {count}" for kind, count in brake["count"].items())
+    counts = ", ".join(f"{display_name(kind)} {count}" for kind, count in brake["count"].items())
     print_localized(
-        f"Ждёт: {counts}; удалений {brake['deletes']}", f"Waiting: {counts}; deletions {brake['deletes']}"
+        f"Задержано: {counts}; удалений {brake['deletes']}", f"Held: {counts}; deletions {brake['deletes']}"
     )
     out.print(held_changes_table(brake["rows"]))
     if brake["more"] is not None:
         out.print(
-            localized("Дальше", "More") + f": medmost brakes show {brake['id']} --after {brake['more']}"
+            localized("Следующая страница", "Next page")
+            + f": medmost brakes show {brake['id']} --after {brake['more']}"
         )
     command = f"medmost brakes release {brake['id']} --only {brake['rows'][0]['id']}"
-    out.print(localized("Пропустить одно", "To let one through") + f": {command}")
+    out.print(localized("Разрешить одно изменение", "To allow one change") + f": {command}")
 
 
 def held_changes_table(rows: list[dict[str, Any]]) -> Table:
     """Return a table of the changes that a brake holds."""
     labels = translations()
     change_table = table(
-        localized("номер", "id"),
+        "ID",
         labels["kind"],
         labels["record"],
         localized("куда", "to"),

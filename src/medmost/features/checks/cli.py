@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.text import Text
 
 from medmost import __version__
 from medmost.domain.record import SYSTEM_NAMES, Side
@@ -15,7 +14,7 @@ from medmost.features.checks.schemas import CheckSystems
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, print_localized, print_wrapped
 
 
 def check(
@@ -59,14 +58,12 @@ def _installation_details(config: Path | None) -> dict[str, str]:
 
 def print_findings(result: dict[str, Any]) -> None:
     """Print each finding with its recommended action."""
-    colors = {"ok": "green", "warning": "yellow", "problem": "red"}
+    marks = {"ok": ("✓", "green"), "warning": ("!", "yellow"), "problem": ("✗", "red")}
     for finding in result["findings"]:
-        color = "red" if finding.get("red") else colors[finding["severity"]]
-        message = localized(finding["ru"], finding["en"])
-        out.print(
-            Text.assemble((finding["code"], color), " ", (message, "bold red" if finding.get("red") else ""))
-        )
+        mark, color = marks[finding["severity"]]
+        message = f"{finding['code']} {localized(finding['ru'], finding['en'])}"
+        print_wrapped(f"{mark} ", message, prefix_style=color, style="bold red" if finding.get("red") else "")
         if finding.get("todo_ru"):
-            out.print(f"    {localized(finding['todo_ru'], finding['todo_en'])}")
+            print_wrapped("    ", localized(finding["todo_ru"], finding["todo_en"]))
     if result.get("report"):
         print_localized(f"Отчёт: {result['report']}", f"Report: {result['report']}")

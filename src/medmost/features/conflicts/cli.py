@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import sys
-from typing import Annotated, Any, Final
+from typing import Annotated, Any
 
 import typer
 
@@ -26,31 +25,42 @@ from medmost.terminal.output import lang, localized, out, print_error, print_loc
 def print_bulk_result(bulk: dict[str, Any]) -> None:
     """Print the number of conflicts that a bulk decision resolved, or that it needs approval."""
     if bulk["state"] == "proposed":
-        ru = f"Таких противоречий {bulk['number']}: утвердить должен другой человек, на пульте"
-        out.print(localized(ru, f"There are {bulk['number']}: another person has to approve at the console"))
+        ru = f"Конфликтов: {bulk['number']}. Другой пользователь должен утвердить решение в веб-консоли"
+        out.print(
+            localized(
+                ru, f"{bulk['number']} conflicts. Another user must approve the decision in the web console"
+            )
+        )
     else:
-        out.print(localized(f"Решено: {bulk['result']['done']}", f"Decided: {bulk['result']['done']}"))
+        out.print(
+            localized(
+                f"Разрешено конфликтов: {bulk['result']['done']}",
+                f"Conflicts resolved: {bulk['result']['done']}",
+            )
+        )
 
 
 def print_conflicts(page: dict[str, Any]) -> None:
     """Print a table of conflicts. If values were requested, include both and indicate the likely one."""
     if not page["rows"]:
-        print_localized("Противоречий нет", "No conflicts")
+        print_localized("Конфликтов нет", "No conflicts")
         return
     labels, has_values = translations(), "codes" in page["rows"][0]
     sides = tuple(map(display_name, SYSTEM_NAMES)) if has_values else ()
-    conflict_table = table(localized("номер", "id"), labels["record"], labels["field"], *sides)
+    conflict_table = table("ID", labels["record"], labels["field"], *sides)
     for row in page["rows"]:
         key = f"{display_name(row['kind'])} · {row['key']}"
         side_values = [_format_side(row, side) for side in SYSTEM_NAMES] if has_values else []
         conflict_table.add_row(str(row["id"]), key, row["title"][lang()], *side_values)
     out.print(conflict_table)
     if page["more"] is not None:
-        total = page["count"]
-        print_localized(f"Всего {total}, остальные — в пульте", f"{total} in all, the others at the console")
-    ru = "Подробно: medmost conflicts show НОМЕР; решить: medmost conflicts resolve НОМЕР --take emias"
+        shown, total = len(page["rows"]), page["count"]
+        print_localized(
+            f"Показано {shown} из {total}, см. --limit", f"Showing {shown} of {total}; see --limit"
+        )
+    ru = "Подробнее: medmost conflicts show ID; разрешить: medmost conflicts resolve ID --take emias"
     print_localized(
-        ru, "More: medmost conflicts show ID; to decide: medmost conflicts resolve ID --take emias"
+        ru, "Details: medmost conflicts show ID; to resolve: medmost conflicts resolve ID --take emias"
     )
 
 
@@ -83,25 +93,13 @@ def print_conflict(row: dict[str, Any]) -> None:
         out.print(f"{labels['state_' + row['state']]}{how}{by}")
         return
     command = f"medmost conflicts resolve {row['id']} --take emias"
-    print_localized(f"Решить: {command} (или gosuslugi)", f"To decide: {command} (or gosuslugi)")
+    print_localized(f"Разрешить: {command} (или gosuslugi)", f"To resolve: {command} (or gosuslugi)")
     if row["alike"] > 1:
-        ru = f"Таких противоречий {row['alike']}, решить все сразу: {command} --alike"
-        print_localized(ru, f"There are {row['alike']} of them; to decide all at once: {command} --alike")
-
-
-def print_conflicts_plain(rows: list[dict[str, Any]]) -> None:
-    if not rows:
-        print_localized("Противоречий нет", "No conflicts")
-    for row in rows:
-        values = f": {row['gosuslugi']!r} | {row['emias']!r}" if "gosuslugi" in row else ""
-        out.print(f"{row['id']}  {row['kind']} {row['field']}{values}")
+        ru = f"Аналогичных конфликтов: {row['alike']}. Разрешить все: {command} --alike"
+        print_localized(ru, f"Similar conflicts: {row['alike']}. To resolve them all: {command} --alike")
 
 
 conflicts_app = typer.Typer(no_args_is_help=True, help="Просмотр и разрешение конфликтов")
-
-
-MAX_CONFLICTS: Final = 200
-"""The maximum number of conflicts that are printed in a terminal."""
 
 
 @conflicts_app.command("list")
@@ -116,20 +114,25 @@ def conflicts_list(
     field: Annotated[str | None, typer.Option(help="только это поле")] = None,
     clinic: Clinic = None,
     older: Older = None,
+    limit: Annotated[int, typer.Option(min=1, help="максимальное число строк")] = 1000,
 ) -> None:
     """Показать конфликты, которые требуют решения.
 
     Код возврата 0, даже если они есть.
     """
-    if json or not sys.stdout.isatty():
+    if json:
         request = ListConflicts(
-            state=state, values=values, kind=kind, field=field, clinic=clinic, older=older
+            state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=limit
         )
-        ask(config, request, json, print_conflicts_plain)
+        ask(config, request, json)
     page_request = ListConflictPage(
-        state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=MAX_CONFLICTS
+        state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=limit
     )
     _, page = perform(config, page_request)
+    while page["more"] is not None and len(page["rows"]) < limit:
+        page_request.after, page_request.limit = page["more"], limit - len(page["rows"])
+        _, next_page = perform(config, page_request)
+        page = next_page | {"rows": page["rows"] + next_page["rows"]}
     print_conflicts(page)
 
 
@@ -168,8 +171,8 @@ def conflicts_resolve(
         print_error(
             Fatal(
                 "MM-CLI-RESOLVE",
-                "Нужно одно из двух: --take gosuslugi|emias или --set ПОЛЕ=ЗНАЧЕНИЕ",
-                "give either --take gosuslugi|emias or --set FIELD=VALUE",
+                "Укажите одно из двух: --take gosuslugi|emias или --set ПОЛЕ=ЗНАЧЕНИЕ",
+                "specify either --take gosuslugi|emias or --set FIELD=VALUE",
             )
         )
         raise typer.Exit(2)

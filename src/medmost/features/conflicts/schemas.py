@@ -44,6 +44,7 @@ class ListConflicts(Request[list[ConflictRow]]):
     field: Short | None = None
     clinic: Short | None = None
     older: float | None = None
+    limit: int = 1000
 
 
 class LastEdit(Struct):

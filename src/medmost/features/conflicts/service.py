@@ -62,7 +62,7 @@ DECISION_TEXTS = {
 
 
 async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
-    """Return the conflicts in a given state, up to `MAX_PAGE_SIZE`, for `medmost conflicts list`."""
+    """Return the conflicts in a given state, up to the limit, for `medmost conflicts list`."""
 
     conflict_filter = conflicts.ConflictFilter(
         state=request.state,
@@ -72,7 +72,7 @@ async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
     )
 
     def read(tx: Transaction) -> tuple[list[StoredConflict], dict[int, PairRow]]:
-        stored = conflicts.page(tx, app.context.cipher, conflict_filter, None, MAX_PAGE_SIZE)
+        stored = conflicts.page(tx, app.context.cipher, conflict_filter, None, request.limit)
         return stored, pairs.by_ids(tx, app.context.cipher, {conflict.pair for conflict in stored})
 
     stored, rows = await app.database.read(read)

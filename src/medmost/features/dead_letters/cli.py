@@ -16,11 +16,11 @@ from medmost.terminal.output import localized, out, print_localized
 def print_dead_letters(rows: list[dict[str, Any]]) -> None:
     """Print a table of dead letters."""
     if not rows:
-        print_localized("Всё доставлено", "All was delivered")
+        print_localized("Недоставленных изменений нет", "No failed deliveries")
         return
     labels = translations()
     delivery_table = table(
-        localized("номер", "id"),
+        "ID",
         labels["record"],
         localized("куда", "to"),
         localized("с", "since"),
@@ -28,13 +28,13 @@ def print_dead_letters(rows: list[dict[str, Any]]) -> None:
     )
     for row in rows:
         reason = localized(
-            f"{row['reason']}, попыток {row['attempts']}", f"{row['reason']}, {row['attempts']} tries"
+            f"{row['reason']}, попыток {row['attempts']}", f"{row['reason']}, {row['attempts']} attempts"
         )
         key = f"{kind_label(row)} {row.get('key') or ''}".strip()
         delivery_table.add_row(row["id"], key, display_name(row["side"]), at(row["since"]), reason)
     out.print(delivery_table)
-    ru = "Отправить снова: medmost dead retry НОМЕР; оставить как есть: medmost dead drop НОМЕР"
-    print_localized(ru, "To send again: medmost dead retry ID; to leave it as it is: medmost dead drop ID")
+    ru = "Повторить: medmost dead retry ID; отменить: medmost dead drop ID"
+    print_localized(ru, "To retry: medmost dead retry ID; to discard: medmost dead drop ID")
 
 
 dead_app = typer.Typer(no_args_is_help=True, help="Изменения, не доставленные за 72 часа")

@@ -13,7 +13,7 @@ from medmost.features.documents.schemas import CheckDocuments, ListDocuments, Sh
 from medmost.features.pairs.schemas import FindPairs
 from medmost.files.access import read_limited
 from medmost.terminal.execute import act, ask, finish, perform
-from medmost.terminal.formatting import at, table, terminal_name
+from medmost.terminal.formatting import at, display_name, table
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
 from medmost.terminal.output import err, lang, localized, out, print_localized
 
@@ -127,7 +127,7 @@ def show(response: dict[str, Any]) -> None:
             )
         )
     if not response["rows"]:
-        print_localized("Таких документов нет", "no matching documents")
+        print_localized("Таких документов нет", "No matching documents")
         return
     has_numbers = any(row["emdr_id"] for row in response["rows"])
     titles = localized("Документ|Запись|Врач|Составлен", "Document|Record|Doctor|Created").split("|")
@@ -147,7 +147,7 @@ def show_missing_data(response: dict[str, Any]) -> None:
     )
     output = table(*localized("Записей|Тип данных|Чего нет", "Records|Data type|Missing data").split("|"))
     for row in response["lacks"]:
-        output.add_row(str(row["records"]), terminal_name(row["kind"]), row["why"][lang()])
+        output.add_row(str(row["records"]), display_name(row["kind"]), row["why"][lang()])
     if response["lacks"]:
         out.print(output)
     for warning in response["warnings"]:

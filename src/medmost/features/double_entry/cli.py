@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from datetime import datetime
 from pathlib import Path
 from typing import Annotated, Any
-from zoneinfo import ZoneInfo
 
 import typer
-from rich.table import Table
 
 from medmost.features.double_entry.schemas import (
     CountEntries,
@@ -19,7 +16,7 @@ from medmost.features.double_entry.schemas import (
     ShowNeeded,
 )
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import terminal_name, translations
+from medmost.terminal.formatting import at, display_name, table, translations
 from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import lang, localized, out, print_localized
 
@@ -60,7 +57,7 @@ def entries_show(
     ] = False,
 ) -> None:
     """Показать сравнение: что записал бы medmost и что ввёл сотрудник."""
-    ask(config, ShowEntry(id=id_, values=values), json)
+    ask(config, ShowEntry(id=id_, values=values), json, at_terminal=_print_entry)
 
 
 @app.command("judge")
@@ -104,7 +101,7 @@ def entries_needed(
 
     В JSON: twice — нужен, once — записи синхронизирует medmost.
     """
-    ask(config, ShowNeeded(policy_number=number), json)
+    ask(config, ShowNeeded(policy_number=number), json, at_terminal=_print_needed)
 
 
 @app.command("numbers")
@@ -122,28 +119,53 @@ def entries_numbers(
     ask(config, CountEntries(kind=kind, by=by.split(","), days=days), json, _print_statistics)
 
 
-def _format_time(at: float) -> str:
-    return f"{datetime.fromtimestamp(at, ZoneInfo('Europe/Moscow')):%d.%m %H:%M}"
-
-
 def _verdict_label(name: str) -> str:
-    """Return a verdict's label if the output is a terminal, and its raw value otherwise."""
-    return translations().get(f"judged_{name}", terminal_name(name)) if out.is_terminal else name
+    """Return a verdict's label."""
+    return translations().get(f"judged_{name}", display_name(name))
 
 
 def _field_titles(row: dict[str, Any]) -> str:
     return ", ".join(row["titles"].get(name, {}).get(lang(), name) for name in row["fields"])
 
 
+def _print_summary(row: dict[str, Any]) -> None:
+    route = f"{display_name(row['entered_first'])} → {display_name(row['compared_at'])}"
+    name = f"{display_name(row['kind'])} {row['key']}"
+    line = f"{row['id']}  {at(row['since'])}  {name}  {route}  {_verdict_label(row['verdict'])}"
+    out.print(f"{line}  {_field_titles(row)}")
+
+
+def _print_entry(entry: dict[str, Any]) -> None:
+    """Print a comparison, with the differing values if they were requested, and the possible verdicts."""
+    from medmost.i18n.formatting import format_value
+
+    _print_summary(entry)
+    if "entered" in entry:
+        rows = table(translations()["field"], "medmost", localized("сотрудник", "staff"))
+        for name in entry["fields"]:
+            values = (
+                format_value((entry[source] or {}).get(name), entry["codes"].get(name, {}), lang()) or "–"
+                for source in ("would_write", "entered")
+            )
+            rows.add_row(entry["titles"].get(name, {}).get(lang(), name), *values)
+        out.print(rows)
+    for verdict, label in entry["answers"].items():
+        out.print(f"{label[lang()]}: medmost entries judge {verdict} {entry['id']}")
+
+
+def _print_needed(needed: dict[str, str]) -> None:
+    twice = localized("вводите в обеих системах", "enter in both systems")
+    once = localized("двойной ввод не нужен", "no double entry needed")
+    for kind, entry in needed.items():
+        out.print(f"{display_name(kind)}: {twice if entry == 'twice' else once}")
+
+
 def _print_entries(page: dict[str, Any]) -> None:
     for row in page["rows"]:
-        route = f"{terminal_name(row['entered_first'])} → {terminal_name(row['compared_at'])}"
-        name = f"{terminal_name(row['kind'])} {row['key']}"
-        line = f"{row['id']}  {_format_time(row['since'])}  {name}  {route}  {_verdict_label(row['verdict'])}"
-        out.print(f"{line}  {_field_titles(row)}")
+        _print_summary(row)
     for kind, counts in page["counts"].items():
         out.print(
-            f"{terminal_name(kind)}: "
+            f"{display_name(kind)}: "
             + ", ".join(f"{_verdict_label(verdict)} {count}" for verdict, count in counts.items())
         )
     if not page["counts"]:
@@ -153,8 +175,8 @@ def _print_entries(page: dict[str, Any]) -> None:
 def _print_corrections(corrections: dict[str, Any]) -> None:
     for row in corrections["rows"]:
         out.print(
-            f"{row['id']}  {terminal_name(row['correct_at'])}  "
-            f"{terminal_name(row['kind'])} {row['key']}  {_field_titles(row)}"
+            f"{row['id']}  {display_name(row['correct_at'])}  "
+            f"{display_name(row['kind'])} {row['key']}  {_field_titles(row)}"
         )
     print_localized(f"Исправить: {len(corrections['rows'])}", f"To correct: {len(corrections['rows'])}")
 
@@ -164,19 +186,19 @@ def _print_statistics(rows: list[dict[str, Any]]) -> None:
     if not rows:
         print_localized("Сравнивать пока нечего", "Nothing to compare yet")
         return
-    table = Table(box=None)
+    statistics = table()
     group_columns = list(rows[0])[: list(rows[0]).index("compared")]
     for column in group_columns:
-        table.add_column(translations().get(column, column) if out.is_terminal else column, overflow="fold")
-    for column in (localized("сравнений", "compared"), "medmost", localized("люди", "people")):
-        table.add_column(column, justify="right", no_wrap=True)
+        statistics.add_column(translations().get(column, column), overflow="fold")
+    for column in (localized("сравнений", "compared"), "medmost", localized("сотрудники", "staff")):
+        statistics.add_column(column, justify="right", no_wrap=True)
     for row in rows:
         medmost_errors, user_errors = row["medmost"] + row["undecided"], row["gosuslugi"] + row["emias"]
         error_cells = (
             f"{medmost_errors} ({row['medmost_rate']:.2%})",
             f"{user_errors} ({row['people_rate']:.2%})",
         )
-        table.add_row(
-            *(terminal_name(str(row[name])) for name in group_columns), str(row["compared"]), *error_cells
+        statistics.add_row(
+            *(display_name(str(row[name])) for name in group_columns), str(row["compared"]), *error_cells
         )
-    out.print(table)
+    out.print(statistics)

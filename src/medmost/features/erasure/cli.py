@@ -32,9 +32,10 @@ def show(erased: dict[str, Any]) -> None:
     print_localized(f"Данные уничтожены, акт: {erased['act']}", f"Data erased. Certificate: {erased['act']}")
     day, before = erased["clear_from"], erased["destroy_copies_before"]
     print_localized(
-        f"С {day} их не показывает ни одна копия базы", f"from {day} on no copy of the state shows it"
+        f"С {day} этих данных не будет ни в одной резервной копии",
+        f"From {day}, no backup will contain the data",
     )
     if before:
-        ru = f"Кроме копий, сделанных до {before}: уничтожьте их или ключ, которым они открываются"
-        en = f"except for copies made before {before}: destroy them, or the key that opens them"
+        ru = f"Исключение — копии, созданные до {before}: уничтожьте их или их ключ шифрования"
+        en = f"Backups made before {before} are an exception: destroy them or their encryption key"
         print_localized(ru, en, style="bold")

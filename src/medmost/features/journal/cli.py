@@ -13,8 +13,10 @@ from medmost.domain.errors import Fatal
 from medmost.features.exports.schemas import Export
 from medmost.features.journal.schemas import ShowJournalKey, VerifyJournal, WriteJournal
 from medmost.terminal.execute import actor, ask, exit_for_error, finish, perform
+from medmost.terminal.formatting import at
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, out, print_localized
+from medmost.terminal.progress import show_progress
 
 if TYPE_CHECKING:
     from medmost.crypto.signing_key import PublicKey
@@ -59,7 +61,8 @@ def verify(
 
     from medmost.features.journal.export import verify_files
 
-    proof = verify_files(files, [_read_key(path) for path in keys or ()], authority, digests or ())
+    with show_progress("journal.verify"):
+        proof = verify_files(files, [_read_key(path) for path in keys or ()], authority, digests or ())
     finish((1 if proof.broken else 0, msgspec.to_builtins(proof)), json, at_terminal=show_proof)
 
 
@@ -137,33 +140,26 @@ def show_file(result: dict[str, Any]) -> None:
 def show_faults(result: dict[str, Any]) -> None:
     faults = result["broken" if lang() == "en" else "broken_ru"]
     if not faults:
-        piped_message = ("Журнал цел", "The journal is whole")  # scripts match this text in piped output
-        print_localized(
-            *(
-                ("Записи журнала не изменены", "The journal has not been altered")
-                if out.is_terminal
-                else piped_message
-            )
-        )
+        print_localized("Целостность журнала подтверждена", "The audit log has not been altered")
     for fault in faults:
-        print_localized(f"Журнал нарушен: {fault}", f"The journal is broken: {fault}", style="red")
+        print_localized(
+            f"Целостность журнала нарушена: {fault}", f"The audit log has been altered: {fault}", style="red"
+        )
 
 
 def show_proof(proof: dict[str, Any]) -> None:
-    from medmost.store.history.journal_chain import format_utc_time
-
     show_faults(proof)
     count = proof["entries"]
     print_localized(f"Записей: {count}", f"Entries: {count}")
     if proof["until"]:
-        until = format_utc_time(proof["until"])
-        print_localized(f"Последняя контрольная точка: {until}", f"The last checkpoint: {until}")
+        until = at(proof["until"])
+        print_localized(f"Последняя контрольная точка: {until}", f"Last checkpoint: {until}")
     if count := proof["deleted"]:
         days = proof["keep_days"]
         ru = f"Удалено по сроку хранения ({days} дн.): {count}"
         print_localized(ru, f"Deleted after the retention period ({days} days): {count}")
     if count := proof["stamps"]:
-        since = format_utc_time(proof["stamped_since"])
+        since = at(proof["stamped_since"])
         ru = f"Меток времени: {count}, первая {since}"
         print_localized(ru, f"Timestamps: {count}, starting {since}")
     if count := proof["unchecked_stamps"]:

@@ -42,16 +42,14 @@ def print_patient_key_file(result: dict[str, Any]) -> None:
         print_localized(f"Ключи пациентов: {result['file']}", f"Patient key file: {result['file']}")
     else:
         print_localized(
-            "Файл не создан: в папку нельзя писать",
+            "Файл не создан: нет прав на запись в каталог",
             "The file was not created because the directory is not writable",
         )
 
 
 def print_rotation(rotated: dict[str, Any]) -> None:
     if not rotated["done"]:
-        print_localized(
-            "Ключ тем временем сменил кто-то другой", "Another process rotated the key in the meantime"
-        )
+        print_localized("Ключ уже сменил другой процесс", "Another process rotated the key in the meantime")
         return
     count = rotated["bodies"]
     print_localized(
@@ -59,13 +57,13 @@ def print_rotation(rotated: dict[str, Any]) -> None:
     )
     if rotated["set"]:
         line = f'state.key = "{rotated["set"]}"'
-        ru = f"Впишите в medmost.toml {line} и перезапустите medmost; до этого подходит и прежний ключ"
+        ru = f"Укажите в medmost.toml {line} и перезапустите medmost; до перезапуска действует и прежний ключ"
         en = f"Set {line} in medmost.toml and restart medmost. Until then, the previous key also works"
         print_localized(ru, en)
     if rotated["former_key"]:
         previous_key = rotated["former_key"]
         ru = (
-            f"Прежний ключ: {previous_key}. Он открывает копии базы, сделанные до сих пор: "
+            f"Прежний ключ: {previous_key}. Он нужен для расшифровки существующих резервных копий: "
             "храните его с ними или уничтожьте"
         )
         en = (

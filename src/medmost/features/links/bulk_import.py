@@ -51,6 +51,7 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
     rows = request.rows
     whole, later = Outcome(), None
     unchecked: dict[int, Refused] = {}
+    progress("links", 0, len(rows))
     for start in range(0, len(rows), LINK_BATCH):
         part = rows[start : start + LINK_BATCH]
         valid, rejected = _read(app, part, start)

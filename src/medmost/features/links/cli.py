@@ -24,8 +24,9 @@ from medmost.features.links.schemas import (
 )
 from medmost.terminal.execute import act, ask, exit_for_error, finish, perform
 from medmost.terminal.formatting import table, translations
-from medmost.terminal.options import Config, Json, Since, Until, days
+from medmost.terminal.options import Config, Json, Since, Until, days, pair_id
 from medmost.terminal.output import err, localized, out, print_localized
+from medmost.terminal.progress import show_progress
 
 app = typer.Typer()
 
@@ -73,7 +74,8 @@ def import_(
     from medmost.features.links.consent_file import read_consents
     from medmost.features.links.consent_wording import count_wordings
 
-    consents = read_consents(file)
+    with show_progress("file"):
+        consents = read_consents(file)
     ignored_columns(consents.unknown)
     short_rows(consents.short)
     report: dict[str, Any] = {"skipped_sheets": consents.skipped} if consents.skipped else {}
@@ -109,12 +111,12 @@ def list_(
     if patient:
         consents = perform(config, FindLinks(patient))[1]
         query.patient = consents[0]["id"] if consents else 0
-    ask(config, query, json, print_links_plain, at_terminal=print_links)
+    ask(config, query, json, print_links)
 
 
 @app.command("follow")
 def follow(
-    pair: Annotated[int, typer.Argument(metavar="PAIR", help="ID пары нового полиса")],
+    pair: Annotated[int, typer.Argument(metavar="PAIR", parser=pair_id, help="ID пары нового полиса")],
     config: Config = None,
     json: Json = False,
     another: Annotated[
@@ -222,7 +224,7 @@ def _consent_of(file: Path) -> dict[str, Any]:
         raise exit_for_error(unreadable(file, error)) from error
     if not paper.strip(b"\0\t\r\n "):
         ru, en = (
-            f"{file}: файл согласия пуст, отсканируйте бумагу ещё раз",
+            f"{file}: файл согласия пуст, отсканируйте согласие повторно",
             f"{file} is empty: scan the consent again",
         )
         raise exit_for_error(Fatal("MM-CLI-FILE", ru, en))
@@ -232,11 +234,11 @@ def _consent_of(file: Path) -> dict[str, Any]:
 def print_links(rows: list[dict[str, Any]]) -> None:
     """Print a table of links, with the reason for each rejection or suspension."""
     if not rows:
-        print_localized("Подключённых полисов нет", "No policies are connected")
+        print_localized("Подключённых полисов нет", "No linked policies")
         return
     text = translations()
     listed = table(
-        localized("номер", "id"),
+        "ID",
         localized("учётная запись", "account"),
         localized("полис", "policy"),
         text["state"],
@@ -247,14 +249,7 @@ def print_links(rows: list[dict[str, Any]]) -> None:
         reason = f": {localized(cause['ru'], cause['en'])} ({cause['code']})" if cause else ""
         listed.add_row(str(link["id"]), str(link["oid"]), link["policy_number"], state + reason)
     out.print(listed)
-
-
-def print_links_plain(rows: list[dict[str, Any]]) -> None:
-    for row in rows:
-        cause = row.get("refusal") or row.get("suspension")
-        reason = f"  {cause['code']}: {localized(cause['ru'], cause['en'])}" if cause else ""
-        out.print(f"{row['id']}  {row['state']}  {row['oid']}  {row['policy_number']}{reason}", markup=False)
-    print_localized(f"Всего {len(rows)}", f"{len(rows)} in all")
+    print_localized(f"Всего: {len(rows)}", f"Total: {len(rows)}")
 
 
 def _line(refused: dict[str, Any]) -> int:
@@ -267,7 +262,7 @@ def ignored_columns(names: list[str]) -> None:
     if names:
         columns = ", ".join(f"«{name}»" for name in names)
         err.print(
-            localized(f"Столбцы не читаются: {columns}", f"Columns that are not read: {columns}"),
+            localized(f"Пропущены столбцы: {columns}", f"Ignored columns: {columns}"),
             markup=False,
         )
 
@@ -276,9 +271,11 @@ def short_rows(lines: list[int]) -> None:
     """Print the numbers of the lines that have fewer cells than the header to stderr."""
     if lines:
         numbers = ", ".join(map(str, lines[:20])) + (" …" if len(lines) > 20 else "")
-        ru = f"Строки короче заголовка, недостающее считается пустым: {numbers}"
+        ru = f"Строки короче заголовка, недостающие ячейки считаются пустыми: {numbers}"
         err.print(
-            localized(ru, f"Lines shorter than the header, what is missing counts as empty: {numbers}"),
+            localized(
+                ru, f"Lines shorter than the header, whose missing cells are treated as empty: {numbers}"
+            ),
             markup=False,
         )
 
@@ -291,10 +288,8 @@ def _not_checked(rows: list[dict[str, Any]], *, dry_run: bool) -> None:
         f"{cause['code']}: lines {lines}: {cause['en']}.",
     )
     if not dry_run:
-        ru += (
-            " Они ждут: когда система ответит, будут подключены или отклонены, это покажет medmost link list"
-        )
-        en += " They wait: when it answers they are linked or refused, see medmost link list"
+        ru += " Они будут проверены, когда система станет доступна. Результат: medmost link list"
+        en += " They will be verified when the system is available. See medmost link list"
     err.print(localized(ru, en), markup=False)
 
 
@@ -325,12 +320,12 @@ def linked(result: dict[str, Any]) -> None:
     present, refused = result["present"], len(result["refused"])
     if "would_link" in result:
         number = result["would_link"]
-        ru = f"Было бы подключено {number}, уже подключено {present}, отказано {refused}; ничего не изменено"
-        en = f"{number} would be linked, {present} are linked already, {refused} refused; nothing was changed"
+        ru = f"Будет подключено {number}, уже подключено {present}, отклонено {refused}; ничего не изменено"
+        en = f"{number} would be linked, {present} already linked, {refused} rejected; nothing was changed"
     else:
         number = len(result["linked"])
-        ru = f"Подключено {number}, было подключено раньше {present}, отказано {refused}"
-        en = f"{number} linked, {present} were linked before, {refused} refused"
+        ru = f"Подключено {number}, уже было подключено {present}, отклонено {refused}"
+        en = f"{number} linked, {present} already linked, {refused} rejected"
     if unchecked := len(result.get("unchecked", ())):
         ru += f"; не проверено {unchecked}"
         en += f"; {unchecked} not checked"
@@ -350,8 +345,8 @@ def not_linked(result: dict[str, Any]) -> None:
     if result["rounded"]:
         err.print(
             localized(
-                "Похоже, таблица округлила все номера полисов: "
-                "сделайте столбец текстовым и впишите их заново",
+                "Похоже, табличный редактор округлил все номера полисов: "
+                "сделайте столбец текстовым и введите номера заново",
                 "A spreadsheet seems to have rounded all policy numbers: "
                 "make the column text and enter them again",
             )
@@ -359,7 +354,7 @@ def not_linked(result: dict[str, Any]) -> None:
     if result["later"]:
         err.print(
             localized(
-                f"{result['later']}: накопленное будет прочитано, когда система ответит",
-                f"{result['later']}: the backlog will be read when the system answers",
+                f"{result['later']}: накопленные записи будут прочитаны, когда система станет доступна",
+                f"{result['later']}: the backlog will be read when the system is available",
             )
         )

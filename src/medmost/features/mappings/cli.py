@@ -46,7 +46,7 @@ def _one(config: Path | None, kind: str) -> KindMapping:
             Fatal(
                 "MM-CLI-KIND",
                 f"Нет такого типа данных: {kind}; есть {allowed}",
-                f"no data type {kind}; there are {allowed}",
+                f"no data type {kind}; available: {allowed}",
             )
         )
         raise typer.Exit(2)
@@ -92,7 +92,7 @@ def check(config: Config = None, json: Json = False) -> None:
     for warning in warnings:
         out.print(warning)
     print_localized(
-        f"Типов данных {len(mappings)}, версия {version}", f"{len(mappings)} kinds, version {version}"
+        f"Типов данных {len(mappings)}, версия {version}", f"{len(mappings)} data types, version {version}"
     )
 
 
@@ -102,7 +102,7 @@ def _undeclared(mapping: KindMapping) -> Iterator[str]:
     if not is_declared(mapping.rule):
         yield localized(
             f"Предупреждение: в типе данных {mapping.rule.kind} не указано clinical_parts, поэтому "
-            "незнакомые элементы записей пропускаются без проверки",
+            "неизвестные элементы записей пропускаются без проверки",
             f"Warning: {mapping.rule.kind} does not declare clinical_parts, so unknown members of its "
             "records are skipped without review",
         )
@@ -119,8 +119,8 @@ def _unfilled_fields(mapping: KindMapping) -> Iterator[str]:
             yield localized(
                 f"{mapping.rule.kind}: {title_ru(side)} не примет новых записей: обязательные поля заполнить "
                 f"нечем ({ru}). Задайте им значения (constants) или укажите creates: [{side.other}]",
-                f"{mapping.rule.kind}: {title_en(side)} will refuse new records: nothing fills fields that "
-                f"it requires ({en}). Give them values (constants), or say creates: [{side.other}]",
+                f"{mapping.rule.kind}: {title_en(side)} will reject new records: nothing fills fields that "
+                f"it requires ({en}). Give them values (constants), or set creates: [{side.other}]",
             )
 
 
@@ -166,7 +166,7 @@ def _record(file: Path) -> tuple[Any, str]:
             Fatal(
                 "MM-CLI-FILE",
                 f"{file.name}, строка {error.lineno}: это не запись в JSON",
-                f"{file.name}, line {error.lineno}: this is no JSON record",
+                f"{file.name}, line {error.lineno}: this is not a JSON record",
             )
         )
         raise typer.Exit(2) from error
@@ -254,7 +254,7 @@ def crosswalk(
     if name not in tables:
         available = ", ".join(tables)
         print_error(Fatal("MM-CLI-CROSSWALK", f"Нет такой таблицы: {name}; есть {available}",
-                       f"no crosswalk {name}; there are {available}"))  # fmt: skip
+                       f"no crosswalk {name}; available: {available}"))  # fmt: skip
         raise typer.Exit(2)
     code, result = perform(config, ShowCrosswalk(name=name))
     rows = [

@@ -24,7 +24,7 @@ def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
     for column in (
         localized("поле", "field"),
         source,
-        localized("общее", "canonical"),
+        localized("общий формат", "canonical"),
         target,
         localized("обратно", "back"),
         "",
@@ -44,9 +44,9 @@ def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
             )
         )
     if trial.carried:
-        out.print(localized("Без изменений остаются: ", "Left untouched: ") + ", ".join(trial.carried))
+        out.print(localized("Без изменений остаются: ", "Left unchanged: ") + ", ".join(trial.carried))
     if problems:
-        print_localized(f"Не подходит полей: {len(problems)}", f"{len(problems)} fields do not fit")
+        print_localized(f"Полей с ошибками: {len(problems)}", f"Invalid fields: {len(problems)}")
     out.print(f"{target}:")
     out.out(orjson.dumps(trial.other, option=orjson.OPT_INDENT_2).decode(), highlight=False)  # never wrapped
 
@@ -73,4 +73,6 @@ def _value(value: Any) -> str:
     text = value if isinstance(value, str) else orjson.dumps(value).decode()
     if len(text) <= LONGEST_SHOWN:
         return text
-    return text[:LONGEST_SHOWN] + localized(f"… (всего знаков: {len(text)})", f"… ({len(text)} signs in all)")
+    return text[:LONGEST_SHOWN] + localized(
+        f"… (всего знаков: {len(text)})", f"… ({len(text)} characters in total)"
+    )

@@ -31,7 +31,7 @@ def list_(config: Config = None, json: Json = False) -> None:
 
     Код возврата 1, если есть неподтверждённые.
     """
-    ask(config, ListTroubles(), json, print_incidents_plain, at_terminal=print_incidents)
+    ask(config, ListTroubles(), json, print_incidents)
 
 
 @app.command("ack")
@@ -44,36 +44,22 @@ def print_test_results(rows: list[dict[str, Any]]) -> None:
     """Print whether each address accepted the test notification."""
     if not rows:
         print_localized(
-            "Некому: впишите contacts.people в medmost.toml",
+            "Получатели не настроены: задайте contacts.people в medmost.toml",
             "No recipients: set contacts.people in medmost.toml",
         )
     for row in rows:
         outcome = (
-            (localized("принято", "taken"), "")
+            (localized("доставлено", "delivered"), "")
             if row["taken"]
-            else (localized("не принято", "not taken"), "red")
+            else (localized("не доставлено", "not delivered"), "red")
         )
         out.print(Text.assemble(f"{row['name']}  {row['channel']}  ", outcome))
-
-
-def print_incidents_plain(rows: list[dict[str, Any]]) -> None:
-    """Print the open incidents as plain lines."""
-    if not rows:
-        print_localized("Происшествий нет", "Nothing is open")
-    for row in rows:
-        details = " ".join(filter(None, (row["notice"], row["system"], row["kind"], row["code"])))
-        status = (
-            (localized("подтверждено", "acknowledged"), "")
-            if row["acknowledged"]
-            else (localized("ждёт", "waits"), "red")
-        )
-        out.print(Text.assemble(f"{row['since']}  {row['event']}  {details}  ", status))
 
 
 def print_incidents(rows: list[dict[str, Any]]) -> None:
     """Print the open incidents as a table."""
     if not rows:
-        print_localized("Открытых уведомлений нет", "Nothing is open")
+        print_localized("Открытых инцидентов нет", "No open incidents")
         return
     labels = translations()
     incident_table = table(
@@ -82,6 +68,10 @@ def print_incidents(rows: list[dict[str, Any]]) -> None:
     for row in rows:
         event = labels.get(f"event_{row['event']}", row["event"])
         location = " · ".join(display_name(name) for name in (row["system"], row["kind"]) if name)
-        state = localized("в работе", "acknowledged") if row["acknowledged"] else localized("ждёт", "waits")
+        state = (
+            localized("подтверждён", "acknowledged")
+            if row["acknowledged"]
+            else localized("не подтверждён", "unacknowledged")
+        )
         incident_table.add_row(at(row["since"]), f"{event} {row['code']}".strip(), location, state)
     out.print(incident_table)

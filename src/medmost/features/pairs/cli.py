@@ -8,11 +8,12 @@ from typing import Annotated, Any, Final
 import typer
 from rich.table import Table
 
+from medmost.domain.pair_ids import format_pair_id
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.features.pairs.schemas import ListPairs, ReleasePair, ShowPairs
 from medmost.terminal.execute import act, ask
 from medmost.terminal.formatting import at, kind_label, table, translations
-from medmost.terminal.options import Clinic, Config, Json, Kind
+from medmost.terminal.options import Clinic, Config, Json, Kind, pair_id
 from medmost.terminal.output import lang, localized, out, print_localized
 
 MAX_CARDS: Final = 3
@@ -22,25 +23,23 @@ MAX_CARDS: Final = 3
 def print_review_list(rows: list[dict[str, Any]]) -> None:
     """Print the records that need review, with their invalid fields."""
     if not rows:
-        print_localized("Ничто не ждёт решения", "Nothing waits for a decision")
+        print_localized("Записей, требующих проверки, нет", "No records need review")
         return
     out.print(pairs_table(rows))
-    ru = "Подробно: medmost pairs show НОМЕР; проверить ещё раз: medmost pairs release --pair НОМЕР"
-    print_localized(
-        ru, "More: medmost pairs show NUMBER; to check it again: medmost pairs release --pair NUMBER"
-    )
+    ru = "Подробнее: medmost pairs show ID; проверить повторно: medmost pairs release --pair ID"
+    print_localized(ru, "Details: medmost pairs show ID; to check again: medmost pairs release --pair ID")
 
 
 def pairs_table(rows: list[dict[str, Any]]) -> Table:
     """Return a table of records and their states."""
     labels = translations()
-    pair_table = table(localized("номер", "number"), labels["kind"], labels["record"], labels["state"])
+    pair_table = table("ID", labels["kind"], labels["record"], labels["state"])
     for row in rows:
         fields = ", ".join(problem["title"][lang()] for problem in row["problems"])
         state = labels.get(f"state_{row['state']}", row["state"])
         fields = fields or labels.get(f"hold_{row['hold']}", "")
         pair_table.add_row(
-            str(row["pair"]),
+            format_pair_id(row["pair"]),
             kind_label(row),
             row.get("key") or "–",
             f"{state}: {fields}" if fields else state,
@@ -59,9 +58,7 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
     labels = translations()
     if len(cards) > MAX_CARDS:
         out.print(_summary_table(cards))
-        print_localized(
-            "Подробно об одной: medmost pairs show НОМЕР", "More of one: medmost pairs show NUMBER"
-        )
+        print_localized("Подробнее: medmost pairs show ID", "Details: medmost pairs show ID")
         return
 
     def title(card: dict[str, Any], field: str) -> str:
@@ -71,7 +68,8 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
 
     for card in cards:
         state = labels.get(f"state_{card['state']}", card["state"])
-        out.print(f"{card['kind_title'][lang()]}, № {card['pair']}: {state}", style="bold")
+        name = f"{card['kind_title'][lang()]} {card['key'] or ''}".strip()
+        out.print(f"{name} ({format_pair_id(card['pair'])}): {state}", style="bold")
         if card["refused"]:
             out.print(f"  {card['refused']}", style="red")
         for side, names in SYSTEM_NAMES.items():
@@ -104,26 +102,28 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
         for delivery in card["deliveries"]:
             reason = f": {delivery['why'][lang()]}" if delivery["reason"] else ""
             next_at = localized(
-                f"следующая попытка {at(delivery['next'])}", f"next try {at(delivery['next'])}"
+                f"следующая попытка {at(delivery['next'])}", f"next attempt {at(delivery['next'])}"
             )
             out.print(f"  → {localized(*SYSTEM_NAMES[delivery['side']])}{reason}; {next_at}")
         for field in card["conflicts"]:
             name = title(card, field)
-            print_localized(f"  противоречие: {name}", f"  conflict: {name}", style="yellow")
+            print_localized(f"  конфликт: {name}", f"  conflict: {name}", style="yellow")
         entry_count = len(card["story"])
         print_localized(
             f"  событий в журнале: {entry_count} (--json)",
-            f"  entries in the journal: {entry_count} (--json)",
+            f"  audit log entries: {entry_count} (--json)",
         )
 
 
 def _summary_table(cards: list[dict[str, Any]]) -> Table:
     """Return a table with one row per record."""
     labels = translations()
-    pair_table = table(localized("номер", "number"), labels["kind"], labels["record"], labels["state"])
+    pair_table = table("ID", labels["kind"], labels["record"], labels["state"])
     for card in cards:
         state = labels.get(f"state_{card['state']}", card["state"])
-        pair_table.add_row(str(card["pair"]), card["kind_title"][lang()], card["key"] or "–", state)
+        pair_table.add_row(
+            format_pair_id(card["pair"]), card["kind_title"][lang()], card["key"] or "–", state
+        )
     return pair_table
 
 
@@ -177,14 +177,14 @@ def pairs_release(
     key: Annotated[str | None, typer.Argument(help="части ключа, разделённые символом |")] = None,
     config: Config = None,
     json: Json = False,
-    pair: Annotated[int | None, typer.Option("--pair", help="ID пары из medmost pairs list")] = None,
+    pair: Annotated[
+        int | None, typer.Option("--pair", parser=pair_id, metavar="ID", help="ID пары из medmost pairs list")
+    ] = None,
 ) -> None:
     """Снять блокировку с записи (дубль или другой пациент) после устранения причины.
 
     Код возврата 1, если запись по-прежнему требует проверки.
     """
     if pair is None and (kind is None or key is None):
-        raise typer.BadParameter(
-            localized("нужны ТИП и КЛЮЧ или --pair", "KIND and KEY, or --pair, are needed")
-        )
+        raise typer.BadParameter(localized("нужны ТИП и КЛЮЧ или --pair", "specify KIND and KEY, or --pair"))
     act(config, ReleasePair(kind=kind, key=key, pair=pair), json)

@@ -133,7 +133,7 @@ async def list_pairs(app: App, request: ListPairs) -> list[Line]:
     def read(tx: Transaction) -> list[Line]:
         limit, after = request.limit or DEFAULT_PAGE_SIZE, request.after or 0
         if request.state == INSURANCE:
-            ids = policy_checks.differing(tx, after, limit) if POLICY in kinds else []
+            ids = policy_checks.differing(tx, after, limit, record_filter) if POLICY in kinds else []
         else:
             ids = pairs.ids_in_states(tx, kinds, states, limit, after, record_filter)
         withheld = set() if request.state else suspended.withheld_ids(tx, app, kinds, after, record_filter)

@@ -26,7 +26,7 @@ def list_(
     json: Json = False,
 ) -> None:
     """Показать последние запуски, начиная с новых."""
-    ask(config, ListRuns(what=what, limit=limit), json, _print_runs_plain, at_terminal=print_runs)
+    ask(config, ListRuns(what=what, limit=limit), json, print_runs)
 
 
 @app.command("show")
@@ -37,7 +37,7 @@ def show(
     json: Json = False,
 ) -> None:
     """Показать запуск и его отчёт."""
-    ask(config, ShowRun(what=what, id=id_), json)
+    ask(config, ShowRun(what=what, id=id_), json, at_terminal=print_run)
 
 
 @app.command("sign")
@@ -52,34 +52,13 @@ def sign(
     act(config, SignRun(what=what, id=id_, by=by), json)
 
 
-def _print_runs_plain(runs: list[dict[str, Any]]) -> None:
-    for run in runs:
-        steps = [step for step in run["progress"]["steps"].values() if step[1] is not None]
-        done, total = sum(step[0] for step in steps), sum(step[1] for step in steps)
-        eta = run["progress"]["eta_seconds"]
-        remaining = (
-            "" if eta is None or run["state"] != "running" else localized(f", ещё {eta} с", f", {eta} s left")
-        )
-        stalled = localized(" СТОИТ", " STANDS STILL") if run["stands_still"] else ""
-        summary = ", ".join(
-            f"{name} {value}" for name, value in run["summary"].items() if isinstance(value, int)
-        )
-        line = (
-            f"{run['id']}  {run['state']}{stalled}  {run['started_at'] or run['asked_at']}  "
-            f"{done}/{total}{remaining}"
-        )
-        out.print(f"{line}  {summary}")
-
-
 def print_runs(rows: list[dict[str, Any]]) -> None:
     """Print a table of audits, plans or migrations, newest first."""
     if not rows:
-        print_localized("Ещё ни одной не было", "There was none yet")
+        print_localized("Запусков ещё не было", "No runs yet")
         return
     labels = translations()
-    run_table = table(
-        localized("номер", "id"), localized("начало", "begun"), labels["state"], labels["outcome"]
-    )
+    run_table = table("ID", localized("начало", "started"), labels["state"], labels["outcome"])
     for run in rows:
         state = labels.get(f"run_{run['state']}", run["state"])
         if run["stands_still"]:
@@ -94,3 +73,15 @@ def print_runs(rows: list[dict[str, Any]]) -> None:
             format_counts(counts, "sum_") or remaining,
         )
     out.print(run_table)
+
+
+def print_run(run: dict[str, Any]) -> None:
+    """Print a run's result, who started it and who signed it off."""
+    print_runs([run])
+    print_localized(f"Запустил: {run['actor']}", f"Started by: {run['actor']}")
+    if run["signed_by"]:
+        signature = f"{run['signed_by']}, {at(run['signed_at'])}"
+        print_localized(f"Утвердил: {signature}", f"Signed off by: {signature}")
+    if run["report"] is not None:
+        command = f"medmost runs show {run['what']} {run['id']} --json"
+        print_localized(f"Полный отчёт: {command}", f"Full report: {command}")

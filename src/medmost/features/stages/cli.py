@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from datetime import datetime
 from typing import Annotated, Any
-from zoneinfo import ZoneInfo
 
 import typer
 from rich.text import Text
 
 from medmost.features.stages.schemas import ApproveStage, SetStage, ShowGates, ShowStages
 from medmost.terminal.execute import ask
-from medmost.terminal.formatting import display_name, stage, table, terminal_name, translations
+from medmost.terminal.formatting import at, display_name, stage, table, translations
 from medmost.terminal.options import Config, Json, KindArgument
 from medmost.terminal.output import lang, localized, out, print_localized
 
@@ -35,13 +33,13 @@ def stage_set(
     json: Json = False,
 ) -> None:
     """Сменить этап. Переход, расширяющий запись, должен утвердить другой пользователь."""
-    ask(config, SetStage(kind=kind, stage=stage), json)
+    ask(config, SetStage(kind=kind, stage=stage), json, at_terminal=print_stage_change)
 
 
 @app.command("approve")
 def stage_approve(kind: KindArgument, config: Config = None, json: Json = False) -> None:
     """Утвердить смену этапа, предложенную другим пользователем."""
-    ask(config, ApproveStage(kind=kind), json)
+    ask(config, ApproveStage(kind=kind), json, at_terminal=print_stage_change)
 
 
 @gate_app.command("show")
@@ -57,6 +55,18 @@ def gate_show(
     ask(config, ShowGates(kind=kind), json, print_gates)
 
 
+def print_stage_change(result: dict[str, str]) -> None:
+    """Print a kind's stage, and how to approve a change that was only proposed."""
+    kind, current = next(iter(result.items()))
+    out.print(f"{display_name(kind)}: {stage(current)} ({current})")
+    if proposed := result.get("proposed"):
+        target, command = f"{stage(proposed)} ({proposed})", result["next"]
+        print_localized(
+            f"Предложен этап: {target}. Другой пользователь должен выполнить: {command}",
+            f"Proposed stage: {target}. Another user must run: {command}",
+        )
+
+
 def print_gates(gates: list[dict[str, Any]]) -> None:
     """Print the promotion criteria of each kind that is on trial."""
     on_trial = [gate for gate in gates if gate["trial"]]
@@ -67,21 +77,21 @@ def print_gates(gates: list[dict[str, Any]]) -> None:
         )
     for gate in on_trial:
         verdict = (
-            localized("переход возможен", "open")
+            localized("переход возможен", "criteria met")
             if gate["open"]
-            else localized("переход пока невозможен", "shut")
+            else localized("переход пока невозможен", "criteria not met")
         )
-        since = datetime.fromtimestamp(gate["trial"]["since"], ZoneInfo("Europe/Moscow"))
+        since = at(gate["trial"]["since"])
         color = "green" if gate["open"] else "red"
         out.print(
             Text.assemble(
-                (terminal_name(gate["kind"]), "bold"), f" {terminal_name(gate['stage'])}: ", (verdict, color)
+                (display_name(gate["kind"]), "bold"), f" {stage(gate['stage'])}: ", (verdict, color)
             ),
             end=" ",
         )
         print_localized(
-            f"(сравнений {gate['trial']['compared']} с {since:%d.%m.%Y %H:%M})",
-            f"({gate['trial']['compared']} comparisons since {since:%Y-%m-%d %H:%M})",
+            f"(сравнений {gate['trial']['compared']} с {since})",
+            f"({gate['trial']['compared']} comparisons since {since})",
         )
         for condition in gate["conditions"]:
             symbol = ("✓", "green") if condition["holds"] else ("✗", "red")
@@ -103,7 +113,7 @@ def _print_documents(planned: dict[str, Any]) -> None:
     complete, incomplete = planned["whole"], planned["lacking"]
     print_localized(
         f"  Документов готово {complete}, не хватает данных у {incomplete}",
-        f"  Documents: {complete} ready, {incomplete} lack data",
+        f"  Documents: {complete} ready, {incomplete} have missing data",
     )
     for row in planned["lacks"]:
         out.print(f"    {row['records']}: {row[lang()]}")
@@ -114,19 +124,19 @@ def _print_forecast(gate: dict[str, Any]) -> None:
     kind, next_stage = gate["kind"], gate["next"]
     if gate["open"] and next_stage:
         print_localized(
-            f"  Дальше: medmost stage set {kind} {next_stage}",
+            f"  Далее: medmost stage set {kind} {next_stage}",
             f"  Next: medmost stage set {kind} {next_stage}",
         )
     elif not gate["open"] and gate["forecast_days"] is not None:
         days = gate["forecast_days"]
         print_localized(
-            f"  При нынешнем темпе откроется через {days:.3g} дн.",
-            f"  At this pace it opens in {days:.3g} days",
+            f"  При текущем темпе критерии будут выполнены через {days:.3g} дн.",
+            f"  At the current rate, the criteria will be met in {days:.3g} days",
         )
     if gate["trial"]["settings_changed"]:
         print_localized(
-            "  Настройки условий с тех пор изменились: они вступят в силу, когда счёт начнётся заново",
-            "  The gate's settings have changed since: they count once the counting begins anew",
+            "  Настройки критериев изменились. Они вступят в силу с начала следующего испытания",
+            "  The criteria settings have changed. They take effect when the next trial starts",
         )
 
 

@@ -16,6 +16,7 @@ from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import act, finish
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import err, localized, out, print_localized
+from medmost.terminal.progress import show_progress
 
 if TYPE_CHECKING:
     from medmost.config import Config as Settings
@@ -27,20 +28,20 @@ T = TypeVar("T")
 
 
 TITLES = {
-    "journal": ("журнал", "the journal"),
+    "journal": ("журнал аудита", "audit log"),
     "decided_reports": ("рассмотренные обращения", "decided citizen reports"),
-    "decided_conflicts": ("решённые противоречия", "decided conflicts"),
-    "ended_proposals": ("завершённые действия над многими записями", "ended acts on many records"),
-    "judged_values": ("значения решённых сравнений двойного ввода", "values of judged double entries"),
+    "decided_conflicts": ("разрешённые конфликты", "resolved conflicts"),
+    "ended_proposals": ("завершённые массовые операции", "completed bulk operations"),
+    "judged_values": ("значения разобранных сравнений двойного ввода", "values of reviewed comparisons"),
     "registered_documents": ("файлы зарегистрированных документов", "files of registered documents"),
     "other_documents": (
         "файлы отклонённых документов и оставшихся без ответа",
-        "files refused or never answered",
+        "files of rejected or unconfirmed documents",
     ),
-    "webhook_ids": ("номера принятых уведомлений", "ids of webhooks taken in"),
-    "troubles": ("неполадки для отчёта смены", "troubles for the shift report"),
+    "webhook_ids": ("ID принятых вебхуков", "IDs of received webhooks"),
+    "troubles": ("инциденты для отчёта за смену", "incidents for the shift report"),
     "bookings": ("записи к врачу с Госуслуг", "bookings from Gosuslugi"),
-    "ended_records": ("записи, срок которых вышел", "records past their day"),
+    "ended_records": ("записи с истёкшим сроком", "expired records"),
 }
 
 
@@ -61,7 +62,7 @@ def move(
     if json:
         finish((0, {"rows": moved}), json)
     print_localized(
-        f"Перенесено строк: {moved}. Впишите адрес в state.url", f"{moved} rows moved; now set state.url"
+        f"Перенесено строк: {moved}. Укажите адрес в state.url", f"{moved} rows moved; now set state.url"
     )
 
 
@@ -72,7 +73,7 @@ def _move(config: Settings, to: str) -> int:
 
     if config.state.on_server or not config.state.path.exists():
         ru, en = (
-            "Переносят файл SQLite, а его здесь нет",
+            "Нет базы SQLite для переноса",
             "there is no SQLite state database to move",
         )
         raise Fatal("MM-CLI-STATE", ru, en)
@@ -86,7 +87,8 @@ def _move(config: Settings, to: str) -> int:
     lock = StateLock(config.state.path)
     lock.take()
     try:
-        moved = moving(config.state.path, to, config.state.password or None, err.print)
+        with show_progress("move"):
+            moved = moving(config.state.path, to, config.state.password or None, err.print)
     finally:
         lock.release()
     return sum(moved.values())
@@ -100,7 +102,7 @@ def restored(config: Config = None, json: Json = False) -> None:
     asyncio.run(_restored(load_command_config(config)))
     if json:
         finish((0, {"ready": True}), json)
-    print_localized("Готово: запускайте medmost run", "done: start medmost run")
+    print_localized("Готово. Запустите medmost run", "Done. Start medmost run")
 
 
 async def _restored(config: Settings) -> None:
@@ -108,7 +110,10 @@ async def _restored(config: Settings) -> None:
     from medmost.features.state.restore import make_ready
 
     if not config.state.on_server:
-        ru, en = "Файл возвращает medmost restore", "use medmost restore to restore an SQLite database"
+        ru, en = (
+            "Для восстановления базы SQLite используйте medmost restore",
+            "use medmost restore to restore an SQLite database",
+        )
         raise Fatal("MM-CLI-STATE", ru, en)
     database = await open_state(config)
     try:
@@ -158,12 +163,12 @@ def retention(json: Json = False, config: Config = None) -> None:
         localized("дней", "days"),
         localized("строк", "rows"),
         localized("МБ", "MB"),
-        localized("удалится", "goes now"),
+        localized("к удалению", "to delete"),
         localized("настройка", "setting"),
     )
     table = Table("", *headers, box=None)
     for entry in found:
-        days = str(entry.days) if entry.setting or entry.days else localized("свой срок", "its own day")
+        days = str(entry.days) if entry.setting or entry.days else localized("по записи", "per record")
         rows, over = (f"{number:,}".replace(",", " ") for number in (entry.rows, entry.over))
         setting = f"keep.{entry.setting}" if entry.setting else "–"
         table.add_row(localized(*TITLES[entry.name]), days, rows, f"{entry.bytes / 1e6:.1f}", over, setting)
@@ -183,7 +188,7 @@ async def _look(config: Settings, look: Callable[[Transaction], T]) -> T:
         finally:
             await database.close()
     if not config.state.path.exists():
-        raise Fatal("MM-CLI-STATE", "Состояния ещё нет", "the state database does not exist yet")
+        raise Fatal("MM-CLI-STATE", "База данных ещё не создана", "the state database does not exist yet")
     with closing(sqlite3.connect(f"{config.state.path.absolute().as_uri()}?mode=ro", uri=True)) as file:
         return look(file)
 
@@ -210,16 +215,18 @@ def restore_summary(result: Restored) -> dict[str, Any]:
 
 def print_restored(result: dict[str, Any]) -> None:
     withdrawals = result["withdrawals"]
-    kept = result["previous_database"] or localized("не было", "there was none")
-    print_localized(f"Восстановлено. Прежняя база: {kept}", f"Restored. The former state: {kept}")
+    kept = result["previous_database"] or localized("отсутствовала", "none")
+    print_localized(f"Восстановлено. Прежняя база: {kept}", f"Restored. Previous database: {kept}")
     if withdrawals is None:
         print_localized(
-            "Прежняя база не читается. До запуска отзовите согласия, отозванные после копии: "
+            "Прежняя база не читается. До запуска отзовите согласия, отозванные после создания копии: "
             "medmost link list, medmost link revoke",
-            "The former state cannot be read. Before you start, "
-            "end the links that were ended since the backup: "
+            "The previous database cannot be read. Before you start medmost, "
+            "revoke the consents that were withdrawn after the backup: "
             "medmost link list, medmost link revoke",
         )
     elif withdrawals:
-        print_localized(f"Перенесено отзывов согласия: {withdrawals}", f"Withdrawals kept: {withdrawals}")
-    print_localized("Дальше: medmost sync, затем medmost audit", "Next: medmost sync, then medmost audit")
+        print_localized(
+            f"Перенесено отзывов согласия: {withdrawals}", f"Consent withdrawals preserved: {withdrawals}"
+        )
+    print_localized("Далее: medmost sync, затем medmost audit", "Next: medmost sync, then medmost audit")

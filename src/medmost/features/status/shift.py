@@ -51,5 +51,5 @@ def _count_actions(entries: list[str]) -> list[PersonsActs]:
         if action is None:
             action = PersonsActs(actor=entry["actor"], act=entry["act"], count=0, last=entry["at"])
             actions[action.actor, action.act] = action
-        action.count += 1
+        action.count += len(entry.get("links") or ()) or 1  # an import records many links in one entry
     return list(actions.values())

@@ -80,7 +80,7 @@ def disable(
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
     """Показать пользователей и их роли."""
-    ask(config, ListUsers(), json, _print_plain, at_terminal=print_users)
+    ask(config, ListUsers(), json, print_users)
 
 
 def _prompt_role(name: str) -> str:
@@ -89,7 +89,7 @@ def _prompt_role(name: str) -> str:
         return str(
             typer.prompt(f"{localized('Роль', 'Role')} ({', '.join(Role)})", default=Role.VIEWER.value)
         )
-    ru = f"Роль не указана: {name} может только смотреть (viewer). Другую даст medmost user role {name} РОЛЬ"
+    ru = f"Роль не указана: {name} может только читать (viewer). Изменить: medmost user role {name} РОЛЬ"
     en = f"No role specified: {name} is read-only (viewer). To change it: medmost user role {name} ROLE"
     err.print(localized(ru, en))
     return Role.VIEWER.value
@@ -99,17 +99,6 @@ def _read_password() -> str:
     if sys.stdin.isatty():
         return str(typer.prompt(localized("Пароль", "Password"), hide_input=True, confirmation_prompt=True))
     return sys.stdin.readline().removeprefix("\ufeff").rstrip("\r\n")
-
-
-def _print_plain(rows: list[dict[str, Any]]) -> None:
-    if not rows:
-        print_localized(
-            "Пользователей нет: medmost user add ИМЯ --role admin",
-            "There are no users: medmost user add NAME --role admin",
-        )
-    for user in rows:
-        status = localized("отключён", "disabled") if user["disabled"] else ""
-        out.print(f"{user['name']:20} {user['role']:14} {user['since']} {user['by']} {status}".rstrip())
 
 
 def print_users(rows: list[dict[str, Any]]) -> None:
@@ -127,7 +116,7 @@ def print_users(rows: list[dict[str, Any]]) -> None:
         "",
     )
     for user in rows:
-        status = localized("отключён", "disabled") if user["disabled"] else ""
+        status = localized("заблокирован", "disabled") if user["disabled"] else ""
         role = f"{labels.get('role_' + user['role'], user['role'])} ({user['role']})"
         users_table.add_row(user["name"], role, at(user["since"]), user["by"], status)
     out.print(users_table)

@@ -29,6 +29,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from contextvars import copy_context
 from pathlib import Path
 from random import SystemRandom
 
@@ -209,7 +210,9 @@ class PostgresqlDatabase(Database):
                 self._pause(0.2)  # the server has not yet detected that the old connection is closed
 
     async def write(self, work: Work[T]) -> T:
-        return await asyncio.get_running_loop().run_in_executor(self._writer_thread, self._transaction, work)
+        return await asyncio.get_running_loop().run_in_executor(
+            self._writer_thread, copy_context().run, self._transaction, work
+        )
 
     async def read(self, work: Work[T]) -> T:
         return await asyncio.get_running_loop().run_in_executor(

@@ -11,6 +11,7 @@ import sqlite3
 from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import closing
+from contextvars import copy_context
 from functools import partial
 from pathlib import Path
 from traceback import clear_frames
@@ -99,7 +100,7 @@ class SqliteDatabase(Database):
                 because a successful fsync cannot be trusted after a failed one.
         """
         return await asyncio.get_running_loop().run_in_executor(
-            self._writer_thread, self._named, self._transaction, work
+            self._writer_thread, copy_context().run, self._named, self._transaction, work
         )
 
     def _transaction(self, work: Work[T]) -> T:

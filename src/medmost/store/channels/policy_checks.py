@@ -12,6 +12,7 @@ import msgspec
 
 from medmost.domain.insurance import DIFFERENCES
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
+from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.records.patients import IS_POLICY
 from medmost.store.rows import insert_statement, select_rows
 from medmost.store.transaction import Transaction, query_in
@@ -133,13 +134,14 @@ def of_pairs(tx: Transaction, pairs: Iterable[int]) -> dict[int, PolicyCheck]:
     }
 
 
-def differing(tx: Transaction, after: int, limit: int) -> list[int]:
+def differing(tx: Transaction, after: int, limit: int, record_filter: RecordFilter = NO_FILTER) -> list[int]:
     """Return the IDs of policy pairs with a reported ФЕРЗЛ discrepancy, starting after `after`."""
+    where, values = record_filter.where("policy_check.pair")
     query = (
         "SELECT pair FROM policy_check WHERE told_at IS NOT NULL AND pair > ? "  # noqa: S608  # constants
-        f"AND finding IN ({_DIFFERENCES_SQL}) ORDER BY pair LIMIT ?"
+        f"AND finding IN ({_DIFFERENCES_SQL}) {where} ORDER BY pair LIMIT ?"
     )
-    return [row[0] for row in tx.execute(query, (after, limit))]
+    return [row[0] for row in tx.execute(query, (after, *values, limit))]
 
 
 def count_differing(tx: Transaction) -> int:

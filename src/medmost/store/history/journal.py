@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from contextvars import ContextVar
 from typing import Any, NamedTuple
 
 import orjson
@@ -54,6 +55,10 @@ def last_at(tx: Transaction, writer: str) -> float | None:
     return None if row is None else float(row[0])
 
 
+CLI_UID: ContextVar[int | None] = ContextVar("cli_uid", default=None)
+"""The operating system user ID behind the current command. It is None outside the command line."""
+
+
 def append(
     tx: Transaction,
     writer: str,
@@ -68,6 +73,8 @@ def append(
     """
     head = (after or defer_head(tx, writer))()
     seq, previous = (head[0] + 1, head[1]) if head else (1, START)
+    if "actor" in entry and (uid := CLI_UID.get()) is not None:
+        entry = entry | {"cli_uid": uid}
     text = _canonical({"seq": seq, "at": round(at, 3), "writer": writer, **entry})
     tx.execute(
         "INSERT INTO journal (writer, seq, at, entry, hash, act, actor) VALUES (?,?,?,?,?,?,?)",

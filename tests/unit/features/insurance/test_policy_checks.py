@@ -21,6 +21,7 @@ from medmost.store import erasure
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import DAY, PolicyCheck
+from medmost.store.filters import RecordFilter
 from medmost.store.history import events as event_log
 from medmost.store.history import journal
 from medmost.store.records import links
@@ -208,6 +209,8 @@ async def test_persistent_difference_is_reported_once(
         assert await here.notification_count() == 1
         differing = await here.town.database.read(lambda tx: policy_checks.differing(tx, 0, 10))
         assert differing == [(await here.check()).pair]
+        elsewhere = RecordFilter(clinic="1.2.643.0")
+        assert not await here.town.database.read(lambda tx: policy_checks.differing(tx, 0, 10, elsewhere))
         here.register.knows[ANNA] = person((ANNA, True))
         await here.run_checks(NOTIFY_AFTER_SECONDS / DAY)
         assert await here.town.database.read(policy_checks.count_differing) == 0

@@ -13,6 +13,7 @@ from medmost.terminal.execute import ask, finish, perform
 from medmost.terminal.formatting import table
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import localized, out
+from medmost.terminal.progress import show_progress
 
 if TYPE_CHECKING:
     from medmost.features.documents.dictionaries.model import Dictionary
@@ -36,7 +37,8 @@ def load(
     """
     from medmost.features.documents.dictionaries.readers import read_dictionaries
 
-    dictionaries = read_dictionaries(paths)
+    with show_progress("file"):
+        dictionaries = read_dictionaries(paths)
     code = 0
     loaded: list[dict[str, Any]] = []
     for batch in _batches(dictionaries):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from medmost.app import App
 from medmost.features.documents.dictionaries import store as dictionaries
 from medmost.features.documents.dictionaries.loader import import_dictionary, needed
@@ -14,10 +16,11 @@ from medmost.features.documents.dictionaries.schemas import (
     LoadDictionaries,
 )
 from medmost.features.documents.signing_queue import retry_missing_data
+from medmost.operations.progress import Progress
 from medmost.store.transaction import Transaction
 
 
-async def load_dictionaries(app: App, request: LoadDictionaries) -> list[DictionaryLoad]:
+async def load_dictionaries(app: App, request: LoadDictionaries, progress: Progress) -> list[DictionaryLoad]:
     """Import dictionaries, replacing their previous versions, and retry records that had missing data."""
 
     def load(tx: Transaction, item: DictionaryRows) -> DictionaryLoad:
@@ -32,7 +35,10 @@ async def load_dictionaries(app: App, request: LoadDictionaries) -> list[Diction
             outcome=import_dictionary(tx, app.context, dictionary, request.actor, older=request.older),
         )
 
-    loaded = [await app.database.write(lambda tx, item=item: load(tx, item)) for item in request.dictionaries]  # type: ignore[misc]  # lambda defaults are untyped
+    loaded: list[DictionaryLoad] = []
+    for item in request.dictionaries:
+        loaded.append(await app.database.write(partial(load, item=item)))
+        progress(request.operation, len(loaded), len(request.dictionaries))
     if any(result.outcome == "loaded" for result in loaded):
         await app.database.write(lambda tx: retry_missing_data(tx, app.context))
     return loaded

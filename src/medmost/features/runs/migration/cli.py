@@ -1,7 +1,4 @@
-"""The `medmost migrate` and `medmost audit` commands and their output.
-
-The `_plain` functions are used if the output is not a terminal.
-"""
+"""The `medmost migrate` and `medmost audit` commands and their output."""
 
 from __future__ import annotations
 
@@ -10,12 +7,10 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.table import Table
-from rich.text import Text
 
 from medmost.features.runs.audit.schemas import Scope
 from medmost.features.runs.schemas import AuditNow, Migrate, ShowPeriod
-from medmost.features.status.cli import print_synced, print_synced_plain
+from medmost.features.status.cli import print_synced
 from medmost.terminal.execute import ask
 from medmost.terminal.formatting import at, display_name, table, translations
 from medmost.terminal.options import Config, Json, Kind
@@ -41,14 +36,13 @@ def migrate(
     возникли ошибки.
     """
     if report is not None and not dry_run:
-        raise typer.BadParameter(localized("--report — для плана, --dry-run", "--report requires --dry-run"))
+        raise typer.BadParameter(localized("--report требует --dry-run", "--report requires --dry-run"))
     if per_minute is not None:  # applies to this process only; a running server uses its own settings
         for system in ("GOSUSLUGI", "EMIAS"):
             os.environ[f"MEDMOST_SYSTEMS__{system}__PER_MINUTE"] = str(per_minute)
     target = str(report.resolve()) if report else None
     request = Migrate(kind=kind, dry_run=dry_run, report=target, lang=lang())
-    printers = (print_plan_plain, print_plan) if dry_run else (print_migration_plain, print_migration)
-    ask(config, request, json, printers[0], at_terminal=printers[1])
+    ask(config, request, json, print_plan if dry_run else print_migration)
 
 
 def audit(
@@ -78,15 +72,9 @@ def audit(
     """
     target = str(report.resolve()) if report else None
     if period is not None:
-        ask(
-            config,
-            ShowPeriod(days=period, report=target, lang=lang()),
-            json,
-            print_period_plain,
-            at_terminal=print_period,
-        )
+        ask(config, ShowPeriod(days=period, report=target, lang=lang()), json, print_period)
     request = AuditNow(kind=kind, repair=repair, report=target, lang=lang(), scope=scope)
-    ask(config, request, json, print_audit_plain, at_terminal=print_audit)
+    ask(config, request, json, print_audit)
 
 
 def print_migration(result: dict[str, Any]) -> None:
@@ -94,21 +82,23 @@ def print_migration(result: dict[str, Any]) -> None:
     print_synced(result)
     if result["backup"]:
         print_localized(
-            f"Копия состояния до миграции: {result['backup']}", f"The state before: {result['backup']}"
+            f"Резервная копия до миграции: {result['backup']}",
+            f"Backup before the migration: {result['backup']}",
         )
     compared = result.get("compared")
     if compared is None:
-        ru = "Полного обмена ещё нет ни у одного типа данных: сверять рано"
-        print_localized(ru, "No data type is exchanged in full yet: too early for an audit")
+        ru = "Сверка пропущена: ни один тип данных ещё не на этапе full"
+        print_localized(ru, "Audit skipped: no data type is in stage full yet")
     elif compared["healthy"]:
-        print_localized("Сверка: системы сходятся", "Audit: the systems agree")
+        print_localized("Сверка: новых расхождений нет", "Audit: no new differences")
     else:
         print_localized(
-            "Сверка: есть расхождения, см. medmost audit", "Audit: they differ, see medmost audit"
+            "Сверка: есть расхождения, см. medmost audit", "Audit: differences found, see medmost audit"
         )
     run = result["run"]
     print_localized(
-        f"Принять итог: medmost runs sign migration {run}", f"To accept it: medmost runs sign migration {run}"
+        f"Утвердить результат: medmost runs sign migration {run}",
+        f"To sign off the result: medmost runs sign migration {run}",
     )
 
 
@@ -127,15 +117,15 @@ def print_plan(result: dict[str, Any]) -> None:
         out.print(f"{', '.join(map(display_name, source.split()))}: {code}", style="red")
     write_count = result["planned"]
     print_localized(
-        f"К отправке записей: {write_count}. Никуда ничего не записано",
-        f"Records to send: {write_count}. Nothing was written anywhere",
+        f"К отправке записей: {write_count}. Данные не изменены",
+        f"Records to send: {write_count}. Nothing was written",
     )
 
 
 def print_period(result: dict[str, Any]) -> None:
     """Print the audit statistics of the current and the previous period side by side."""
     texts, current, previous = translations(), result["present"], result["former"]
-    rows = table("", localized("сейчас", "now"), localized("прежде", "before"))
+    rows = table("", localized("текущий период", "current period"), localized("предыдущий", "previous"))
     labels = {
         "audits": localized("сверок", "audits"),
         "objects": texts["pairs"],
@@ -153,9 +143,7 @@ def print_audit(result: dict[str, Any]) -> None:
     """Print the counts for each kind and the newly found differences."""
     labels = translations()
     known_label = localized("известные расхождения", "known differences")
-    totals = table(
-        labels["kind"], labels["pairs"], labels["level"], known_label, localized("новые", "new ones")
-    )
+    totals = table(labels["kind"], labels["pairs"], labels["level"], known_label, localized("новые", "new"))
     for row in result["totals"]:
         known = row["objects"] - row["level"] - row["findings"]
         totals.add_row(row["title"], str(row["objects"]), str(row["level"]), str(known), str(row["findings"]))
@@ -163,7 +151,7 @@ def print_audit(result: dict[str, Any]) -> None:
     if result["lines"]:
         findings = table(
             labels["kind"],
-            localized("что не так", "what is wrong"),
+            localized("расхождение", "difference"),
             labels["record"],
             labels["detail_fields"],
             localized("исправление", "repair"),
@@ -174,10 +162,12 @@ def print_audit(result: dict[str, Any]) -> None:
     if omitted := len(result["findings"]) - len(result["lines"]):
         ru = f"И ещё {omitted}: medmost audit --report ФАЙЛ.html"
         print_localized(ru, f"{omitted} more: medmost audit --report FILE.html")
+    if released := (result.get("repaired") or {}).get("released"):
+        print_localized(f"Выведено из карантина: {released}", f"Released from quarantine: {released}")
     print_coverage(result)
     print_repair_advice(result)
     if result["healthy"]:
-        print_localized("Системы сходятся", "The systems agree")
+        print_localized("Новых расхождений нет", "No new differences")
 
 
 def print_coverage(result: dict[str, Any]) -> None:
@@ -193,49 +183,6 @@ def print_coverage(result: dict[str, Any]) -> None:
         print_localized(f"{name}: проверена часть записей, {ru}", f"{name}: audited in part; {en}")
 
 
-def print_plan_plain(result: dict[str, Any]) -> None:
-    """Print a migration plan with untranslated kind names."""
-    from medmost.features.runs.migration.report import LABELS
-
-    table = Table(box=None)
-    for name in ("kind", "what", "side", "count"):
-        table.add_column(localized(*LABELS[name]), justify="right" if name == "count" else "left")
-    for group in result["groups"]:
-        side = localized(*LABELS[group["side"]]) if group["side"] else ""
-        table.add_row(group["kind"], localized(*LABELS[group["what"]]), side, str(group["count"]))
-    out.print(table)
-    for source, code in result["errors"].items():
-        out.print(f"{source}: {code}", style="red")
-    print_localized(
-        f"План: {result['planned']} записей к отправке; никуда ничего не записано",
-        f"Planned: {result['planned']} writes; nothing was written anywhere",
-    )
-
-
-def print_migration_plain(result: dict[str, Any]) -> None:
-    print_synced_plain(result)
-    if result["backup"]:
-        print_localized(
-            f"Копия состояния до миграции: {result['backup']}", f"The state before: {result['backup']}"
-        )
-    compared = result.get("compared")
-    if compared is None:
-        print_localized(
-            "Нет типов данных на этапе full: сверять ещё рано",
-            "No data type is in stage full: too early to compare",
-        )
-    elif compared["healthy"]:
-        print_localized("Сверка: системы сходятся", "Compared: the systems agree")
-    else:
-        print_localized(
-            "Сверка: есть расхождения, см. medmost audit", "Compared: they differ, see medmost audit"
-        )
-    print_localized(
-        f"Подписать итог: medmost runs sign migration {result['run']}",
-        f"To sign it off: medmost runs sign migration {result['run']}",
-    )
-
-
 def print_repair_advice(result: dict[str, Any]) -> None:
     """Explain how the findings get fixed: by manual entry, by medmost at a later stage, or by a repair."""
     findings, unsent = result["findings"], {row["kind"]: row for row in result.get("unsent", ())}
@@ -244,41 +191,16 @@ def print_repair_advice(result: dict[str, Any]) -> None:
     )
     if manual:
         print_localized(
-            f"Двойной ввод: {manual} из них вносят люди, medmost их не отправляет: medmost entries list",
-            f"Double entry: {manual} of them are for people to enter, not medmost: medmost entries list",
+            f"Двойной ввод: {manual} из них должны внести сотрудники, см. medmost entries list",
+            f"Double entry: staff must enter {manual} of them, see medmost entries list",
         )
     for row in unsent.values():
         print_localized(
-            f"{row['title']}: на этапе {row['stage']} medmost ничего не пишет; исправит, когда тип данных "
-            "дойдёт до roll-out: medmost stage show",
-            f"{row['title']}: medmost writes nothing at the stage {row['stage']}; it mends them once the "
-            "data type has come to roll-out: medmost stage show",
+            f"{row['title']}: на этапе {row['stage']} запись отключена. Расхождения будут исправлены "
+            "на этапе roll-out, см. medmost stage show",
+            f"{row['title']}: writes are disabled in stage {row['stage']}. The differences will be fixed "
+            "in stage roll-out, see medmost stage show",
         )
     repairable = len(findings) - manual - sum(finding.get("kind") in unsent for finding in findings)
     if repairable and not result.get("repaired"):
-        print_localized("Исправить: medmost audit --repair", "To mend them: medmost audit --repair")
-
-
-def print_audit_plain(result: dict[str, Any]) -> None:
-    for kind, numbers in result["kinds"].items():
-        counts = ", ".join(
-            f"{name} {number}" for name, number in numbers.items() if number and isinstance(number, int)
-        )
-        known = "".join(f", {name} {number}" for name, number in numbers["known"].items())
-        out.print(f"{kind}: {counts}{known}")
-    for finding in result["findings"]:
-        fields = ", ".join(finding.get("fields") or ())
-        details = f" {finding['key']} {fields} {finding['refs']} {finding['plan']}"
-        out.print(Text.assemble((f"{finding['kind']} {finding['what']}", "red"), details))
-    if released := (result.get("repaired") or {}).get("released"):
-        print_localized(f"Отпущено из карантина: {released}", f"Let go from quarantine: {released}")
-    print_coverage(result)
-    print_repair_advice(result)
-    if result["healthy"]:
-        print_localized("Системы сходятся", "The systems agree")
-
-
-def print_period_plain(result: dict[str, Any]) -> None:
-    """Print the audit statistics of the current and the previous period, one value per line."""
-    for name, value in result["present"].items():
-        out.print(f"{name}: {value} ({localized('прежде', 'before')} {result['former'][name]})")
+        print_localized("Исправить: medmost audit --repair", "To fix them: medmost audit --repair")

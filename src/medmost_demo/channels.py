@@ -1,8 +1,9 @@
-"""`make demo ARGS=--channels`: РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3 together."""
+"""`medmost demo --channels`: РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3 together."""
 
 from __future__ import annotations
 
 import asyncio
+import sys
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -23,7 +24,7 @@ from medmost.features.status.schemas import ShowStatus
 from medmost.features.users.schemas import AddUser
 from medmost.server.run import serve_app
 from medmost.store.channels import policy_checks
-from medmost.terminal.output import lang, print_localized
+from medmost.terminal.output import lang, localized, print_localized
 from medmost.terminal.progress import show_progress
 from medmost_demo.channel_activity import Body, book_visit, complete_requests, export
 
@@ -59,24 +60,24 @@ async def reserve_doctor(folder: Path, emias_url: str, people: list[Body]) -> Si
     return None
 
 
-async def invite_visitor(app: App, signer: Signer | None, password: str) -> None:
-    """Create the doctor's account and print what a visitor can try."""
-    portal, console = app.config.systems.gosuslugi.base_url, app.config.console.url
-    print_localized(
-        f"КУ ФЭР: войдите в кабинет и запишитесь к врачу: {portal}/cabinet",
-        f"КУ ФЭР: sign in as a citizen and book a visit at {portal}/cabinet",
+async def invite_visitor(app: App, signer: Signer | None, password: str) -> list[str]:
+    """Create the doctor's account, and return suggestions for trying the channels."""
+    booking = localized(
+        "КУ ФЭР: запишитесь к врачу в «Моём здоровье».", "КУ ФЭР: book a visit in «Моё здоровье»."
     )
     if signer is None:
-        return
-    await run(app, AddUser("doctor", "doctor", password, snils=signer.snils, actor="make demo"))
-    command = ".venv/bin/python -m medmost_stand.doctor --archive documents.zip"
+        return [booking]
+    console = app.config.console.url
+    await run(app, AddUser("doctor", "doctor", password, snils=signer.snils, actor="demo"))
+    command = f"{sys.executable} -m medmost_stand.doctor --archive documents.zip"
     citizen = f"{signer.citizen['login']} / {signer.citizen['password']}"
-    print_localized(
-        f"РЭМД: откройте {console}/signing как doctor / {password}, скачайте архив, выполните\n  {command}\n"
-        f"  и загрузите подписи. Результат появится в «Моём здоровье» у {citizen}",
-        f"РЭМД: open {console}/signing as doctor / {password}, download the archive, run\n  {command}\n"
-        f"  and upload the signatures. The result appears in «Моё здоровье» for {citizen}",
+    signing = localized(
+        f"РЭМД: откройте {console}/signing как doctor / {password}, скачайте архив, выполните\n{command}\n"
+        f"и загрузите подписи. Результат появится в «Моём здоровье» у {citizen}",
+        f"РЭМД: open {console}/signing as doctor / {password}, download the archive, run\n{command}\n"
+        f"and upload the signatures. The result appears in «Моё здоровье» for {citizen}",
     )
+    return [booking, signing]
 
 
 async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event) -> int:
@@ -85,12 +86,13 @@ async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event
     try:
         with show_progress() as progress:
             await run(app, ImportLinks(consents), progress)
-        await _wait_for(lambda: _is_idle(app), server)
-        await _act(app, {consent["policy_number"] for consent in consents})
-        await app.engine.poll_once()
-        await _wait_for(lambda: _is_idle(app), server)
-        await _wait_for(lambda: _has_checked_policies(app), server)
-        audit = await run(app, AuditNow(lang=lang()))
+            progress("sync", 0, None)
+            await _wait_for(lambda: _is_idle(app), server)
+            await _act(app, {consent["policy_number"] for consent in consents})
+            await app.engine.poll_once()
+            await _wait_for(lambda: _is_idle(app), server)
+            await _wait_for(lambda: _has_checked_policies(app), server)
+            audit = await run(app, AuditNow(lang=lang()), progress)
         await _print_counts(app)
     finally:
         stop.set()

@@ -1,10 +1,11 @@
-"""`make demo`: the stand, the sync and the console with people at both ends; `--once`: a summary."""
+"""Run medmost and its web console against two simulated systems with fictional patients."""
 
 from __future__ import annotations
 
 import argparse
 import asyncio
 import fcntl
+import logging
 import os
 import re
 import shutil
@@ -13,14 +14,13 @@ import socket
 import sys
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
 
 import aiohttp
 import msgspec
 import orjson
-import structlog
 
 from medmost.app import App
 from medmost.bootstrap import open_app
@@ -28,7 +28,7 @@ from medmost.config import load_config
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.links.schemas import ImportLinks
-from medmost.features.runs.migration.cli import print_audit as show_audit
+from medmost.features.runs.migration.cli import print_audit
 from medmost.features.runs.schemas import AuditNow, Migrate, Migrated
 from medmost.features.status.schemas import Status
 from medmost.features.users.schemas import AddUser
@@ -38,46 +38,44 @@ from medmost.server.run import serve_app
 from medmost.store.backends.sqlite_lock import StateLock
 from medmost.store.records import links
 from medmost.terminal.formatting import format_counts
-from medmost.terminal.output import lang, localized, out, print_error, print_localized
+from medmost.terminal.output import lang, localized, print_error, print_localized
 from medmost.terminal.progress import show_progress
-from medmost_demo import channels
+from medmost_demo import channels, welcome
 from medmost_demo.fhir_clinic import fhir_server, fill
 from medmost_demo.fhir_data import FhirData
 
-log = structlog.get_logger()
 START_SECONDS = 60.0
 LIFE_RATE = 1.0
-# of a large world only the first people see in their cabinet whether EMIAS is connected
-SHOWN_ACCOUNTS = 1000
-DEMO_USERS = ("operator", "senior", "viewer", "clerk", "link-officer", "admin", "security", "auditor")
-DEMO_PASSWORD = "Demo-pult-1"  # noqa: S105  # of the demonstration, printed by it
+MAX_REPORTED_ACCOUNTS = 1000
+"""The maximum number of accounts whose link status is reported to the simulated portal."""
 MARK = ".made-by-demo"
-"""This file says that a demonstration made its folder, so that the next one may empty it."""
+"""The file that marks a directory as created by the demo, so that the next run may empty it."""
 LEFT_BY_0_1_0 = frozenset(
     ("medmost", "systems", "secrets", "state", "dictionaries", "audit-notes", "backups")
 )
-"""Names, without endings, in the folder of a demonstration of release 0.1.0, which left no mark."""
+"""The file names, without suffixes, in a demo directory of release 0.1.0, which has no marker file."""
 
 
 def main(args: Sequence[str] | None = None) -> None:
-    """The entry point. Exit codes: 0 level and agreed, 1 not, 2 wrong use."""
+    """Run the demo. Exit with 0 on success, 1 if the systems are out of sync, or 2 for invalid usage."""
     parser = argparse.ArgumentParser(prog="make demo", description=__doc__)
-    parser.add_argument("--once", action="store_true", help="bring one world level, audit it, exit")
+    parser.add_argument("--once", action="store_true", help="synchronize once, print a summary and exit")
     parser.add_argument("--channels", action="store_true", help="enable РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3")
     parser.add_argument(
-        "--people", type=int, default=200, help=f"default: 200, or {channels.DEFAULT_PEOPLE} with --channels"
+        "--people",
+        type=int,
+        default=200,
+        help=f"number of patients; default: 200, or {channels.DEFAULT_PEOPLE} with --channels",
     )
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=1, help="seed of the test data generator")
     parser.add_argument(
-        "--life", type=float, default=LIFE_RATE, help="acts of people a second at each system"
-    )
-    parser.add_argument("--folder", type=Path, default=Path(".demo"))
-    parser.add_argument(
-        "--emias", choices=("fhir-r4",), help="a FHIR server that others wrote, in place of EMIAS"
+        "--life", type=float, default=LIFE_RATE, help="simulated changes per second in each system"
     )
     parser.add_argument(
-        "--emias-url", help="where that server answers; without it HAPI FHIR starts for this run"
+        "--folder", type=Path, default=Path(".demo"), help="working directory; emptied at startup"
     )
+    parser.add_argument("--emias", choices=("fhir-r4",), help="replace EMIAS with a FHIR server")
+    parser.add_argument("--emias-url", help="URL of the FHIR server (default: start HAPI FHIR)")
     parser.add_argument(
         "--fhir-data",
         type=Path,
@@ -87,11 +85,15 @@ def main(args: Sequence[str] | None = None) -> None:
     if parser.parse_args(args).channels:
         parser.set_defaults(people=channels.DEFAULT_PEOPLE)
     options = parser.parse_args(args)
+    options.command = "make demo" if args is None else "medmost demo"
     if options.fhir_data is not None:
         options.emias, options.people = "fhir-r4", 10  # the smallest world of the simulator
     if options.channels and options.emias is not None:
-        parser.error("--channels needs the simulated EMIAS, so it cannot be used with a FHIR server")
-    configure(json=False)
+        ru = "Для --channels нужен эмулятор ЕМИАС, поэтому параметр несовместим с сервером FHIR"
+        en = "--channels needs the simulated EMIAS, so it cannot be used with a FHIR server"
+        print_error(Fatal("MM-CLI-USAGE", ru, en))
+        sys.exit(2)
+    configure(json=False, level=logging.WARNING)
     try:
         code = asyncio.run(demo(options))
     except MedmostError as error:
@@ -106,13 +108,17 @@ def main(args: Sequence[str] | None = None) -> None:
 
 
 def ports() -> tuple[int, int, int]:
-    """Console, Gosuslugi, EMIAS. Raises Fatal for anything but three different ports."""
+    """Return the ports of the console, Gosuslugi and EMIAS. Raise `Fatal` if `DEMO_PORTS` is invalid."""
     text = os.environ.get("DEMO_PORTS") or "8800,8801,8802"
     numbers = [int(part) for part in re.split(r"[\s,;]+", text.strip()) if part.isdecimal()]
-    if len(set(numbers)) != 3 or re.search(r"[^\d\s,;]", text) or not all(0 < one < 65536 for one in numbers):
+    if (
+        len(set(numbers)) != 3
+        or re.search(r"[^\d\s,;]", text)
+        or not all(0 < port < 65536 for port in numbers)
+    ):
         raise Fatal(
             "MM-CLI-PORTS",
-            "DEMO_PORTS — три разных порта от 1 до 65535 через запятую (пульт, Госуслуги, ЕМИАС), "
+            "DEMO_PORTS — три разных порта от 1 до 65535 через запятую (веб-консоль, Госуслуги, ЕМИАС), "
             f"а не «{text}»",
             "DEMO_PORTS takes three different ports from 1 to 65535 (console, Gosuslugi, EMIAS), "
             f"not {text!r}",
@@ -126,52 +132,66 @@ async def demo(options: argparse.Namespace) -> int:
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     folder: Path = options.folder.resolve()
-    began = time.monotonic()
+    started_at = time.monotonic()
     console, gosuslugi, emias = ports()
     check_free(console, gosuslugi, emias)
-    with empty_folder(folder):
-        return await play(folder, options, stop, began, (console, gosuslugi, emias))
+    portal_url, emias_url = f"http://127.0.0.1:{gosuslugi}", f"http://127.0.0.1:{emias}"
+    async with AsyncExitStack() as stack:
+        stack.enter_context(empty_folder(folder))
+        data = FhirData(options.fhir_data) if options.fhir_data is not None else None
+        with show_progress("simulator"):
+            await stack.enter_async_context(simulator(folder, options, console, gosuslugi, emias))
+        await stack.enter_async_context(fhir_emias(folder, options, data))
+        with show_progress("service"):
+            people = await read_people(portal_url)
+            visit = None
+            if not options.once and data is None:
+                visit = await prepare_visit(folder, options, people, portal_url, emias_url)
+            config = load_config(folder, {**os.environ, "MEDMOST_CONSOLE__PORT": str(console)})
+            app = await stack.enter_async_context(open_app(config))
+        if data is not None:
+            return await data.synchronize(app)
+        if visit is not None:
+            return await run_live(app, visit, stop, options)
+        if options.channels:
+            return await channels.run_once(app, consents(people), stop)
+        return await run_once(app, people, started_at)
 
 
-async def play(
-    folder: Path, options: argparse.Namespace, stop: asyncio.Event, began: float, at: tuple[int, int, int]
-) -> int:
-    """Runs the stand and medmost in the folder. Gives the exit code."""
-    console, gosuslugi, emias = at
-    data = FhirData(options.fhir_data) if options.fhir_data is not None else None
-    async with stand(folder, options, console, gosuslugi, emias), foreign_emias(folder, options, data):
-        environ = {**os.environ, "MEDMOST_CONSOLE__PORT": str(console)}
-        signer = None
-        if options.channels and not options.once:
-            async with aiohttp.ClientSession(f"http://127.0.0.1:{gosuslugi}") as session:
-                citizens = await read_people(session)
-            linked = [person for person in citizens if person is not newcomer_of(citizens)]
-            signer = await channels.reserve_doctor(folder, f"http://127.0.0.1:{emias}", linked)
-        config = load_config(folder, environ)
-        async with open_app(config) as app, aiohttp.ClientSession(f"http://127.0.0.1:{gosuslugi}") as session:
-            if data is not None:
-                return await data.synchronize(app)
-            people = await read_people(session)
-            if options.once and options.channels:
-                return await channels.run_once(app, consents(people), stop)
-            if options.once:
-                return await once(app, people, began)
-            return await live(app, people, stop, (console, gosuslugi, emias), options, signer)
+class Visit(msgspec.Struct, frozen=True):
+    """The simulator's URLs and the roles that are reserved for the visitor of a live demo."""
+
+    portal_url: str
+    emias_url: str
+    showcase: dict[str, Any] | None
+    """The citizen whose policy the visitor links."""
+    others: list[dict[str, Any]]
+    signer: channels.Signer | None
+
+
+async def prepare_visit(
+    folder: Path, options: argparse.Namespace, people: list[dict[str, Any]], portal_url: str, emias_url: str
+) -> Visit:
+    showcase = await welcome.choose_showcase(people, portal_url, emias_url)
+    others = [person for person in people if person is not showcase]
+    signer = await channels.reserve_doctor(folder, emias_url, others) if options.channels else None
+    return Visit(portal_url, emias_url, showcase, others, signer)
 
 
 @contextmanager
 def empty_folder(folder: Path) -> Iterator[None]:
-    """Empties the folder and keeps it for this demonstration as long as the block runs.
+    """Empty the directory and lock it for the duration of the block.
 
-    Raises Fatal before anything is deleted: MM-STATE-BUSY where another demonstration runs there,
-    MM-DEMO-FOLDER where the folder holds what no demonstration has made.
+    Raises:
+        Fatal: MM-STATE-BUSY if another process uses the directory, or MM-DEMO-FOLDER if it contains files
+            that the demo did not create. Nothing is deleted in either case.
     """
     folder.mkdir(parents=True, exist_ok=True)
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     try:
         _claim(descriptor, folder)
         _check_made_by_demo(folder)
-        state = StateLock(folder / "state.db")  # `medmost run` may work there, too
+        state = StateLock(folder / "state.db")  # `medmost run` may be using the directory
         state.take()
         state.release()
         for entry in folder.iterdir():
@@ -186,7 +206,7 @@ def empty_folder(folder: Path) -> Iterator[None]:
 
 
 def _check_made_by_demo(folder: Path) -> None:
-    """Raises Fatal where emptying the folder would delete somebody's own files."""
+    """Raise `Fatal` if emptying the directory would delete a user's files."""
     left = {entry.name.partition(".")[0] for entry in folder.iterdir()}
     if not left or folder.name.startswith(".demo") or (folder / MARK).exists():
         return
@@ -195,10 +215,10 @@ def _check_made_by_demo(folder: Path) -> None:
         return
     raise Fatal(
         "MM-DEMO-FOLDER",
-        f"В папке {folder} лежат файлы, которых демонстрация не создавала, а она начинает с пустой папки. "
-        "Выберите новую: --folder .demo-2",
-        f"{folder} holds files that no demonstration has made, and a demonstration empties its folder. "
-        "Choose a new one: --folder .demo-2",
+        f"В каталоге {folder} есть посторонние файлы, а демонстрация очищает свой каталог при запуске. "
+        "Укажите другой: --folder .demo-2",
+        f"{folder} contains unrelated files, and the demo empties its directory at startup. "
+        "Choose another: --folder .demo-2",
     )
 
 
@@ -206,17 +226,17 @@ def _claim(descriptor: int, folder: Path) -> None:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        example = 'DEMO_PORTS=8810,8811,8812 make demo ARGS="--folder .demo-2"'
+        example = "DEMO_PORTS=8810,8811,8812 medmost demo --folder .demo-2"
         raise Fatal(
             "MM-STATE-BUSY",
-            f"В папке {folder} уже идёт демонстрация. Для второй нужны своя папка и свои порты: {example}",
-            f"a demonstration runs in {folder} already. A second one needs its own folder and "
+            f"В каталоге {folder} уже запущена демонстрация. Второй нужны свои каталог и порты: {example}",
+            f"a demo is already running in {folder}. A second one needs its own directory and "
             f"ports: {example}",
         ) from None
 
 
 def check_free(*numbers: int) -> None:
-    """Raises Fatal MM-DEMO-STAND for a taken port: another demonstration must not answer in our place."""
+    """Raise `Fatal` if a port is in use, so that another demo's simulator is not mistaken for this one's."""
     for number in numbers:
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -226,28 +246,31 @@ def check_free(*numbers: int) -> None:
                 raise Fatal(
                     "MM-DEMO-STAND",
                     f"Порт {number} может занять только root; другие порты: DEMO_PORTS=8810,8811,8812",
-                    f"only root may take port {number}; others: DEMO_PORTS=8810,8811,8812",
+                    f"only root can use port {number}; choose others: DEMO_PORTS=8810,8811,8812",
                 ) from error
             except OSError as error:
                 raise Fatal(
                     "MM-DEMO-STAND",
                     f"Порт {number} занят, возможно, другой демонстрацией; другие порты: "
                     "DEMO_PORTS=8810,8811,8812",
-                    f"port {number} is taken, perhaps by another demonstration; others: "
+                    f"port {number} is taken, perhaps by another demo; choose others: "
                     "DEMO_PORTS=8810,8811,8812",
                 ) from error
 
 
 @asynccontextmanager
-async def foreign_emias(
-    folder: Path, options: argparse.Namespace, data: FhirData | None
-) -> AsyncIterator[None]:
-    """Runs a FHIR server with the clinic's side of the world, where one is asked for, in place of EMIAS."""
+async def fhir_emias(folder: Path, options: argparse.Namespace, data: FhirData | None) -> AsyncIterator[None]:
+    """Replace EMIAS with a FHIR server that holds the clinic's data, if the options request it."""
     if options.emias is None:
         yield
         return
-    async with fhir_server(folder, options.emias_url) as url:
-        await (fill(url, options.people, options.seed) if data is None else data.load(url))
+    async with AsyncExitStack() as stack:
+        with show_progress("fhir"):
+            url = await stack.enter_async_context(fhir_server(folder, options.emias_url))
+            if data is None:
+                await fill(url, options.people, options.seed)
+        if data is not None:
+            await data.load(url)
         systems = folder / "systems.toml"
         before, table, emias = systems.read_text(encoding="utf-8").partition("[emias]\n")
         emias = re.sub("base_url = .*", f'system = "{options.emias}"\nbase_url = "{url}"', emias, count=1)
@@ -256,10 +279,10 @@ async def foreign_emias(
 
 
 @asynccontextmanager
-async def stand(
+async def simulator(
     folder: Path, options: argparse.Namespace, console: int, gosuslugi: int, emias: int
 ) -> AsyncIterator[None]:
-    """The stand in a process of its own; ended with the block."""
+    """Run the simulator in a separate process for the duration of the block."""
     command = [
         sys.executable, "-m", "medmost_stand.main",
         "--gosuslugi-port", str(gosuslugi), "--emias-port", str(emias),
@@ -272,7 +295,7 @@ async def stand(
     )
     try:
         for port in (gosuslugi, emias):
-            await _healthy(f"http://127.0.0.1:{port}/health", process)
+            await _wait_until_healthy(f"http://127.0.0.1:{port}/health", process)
         yield
     finally:
         if process.returncode is None:
@@ -280,57 +303,48 @@ async def stand(
         await process.wait()
 
 
-async def _healthy(url: str, process: asyncio.subprocess.Process) -> None:
+async def _wait_until_healthy(url: str, process: asyncio.subprocess.Process) -> None:
     deadline = time.monotonic() + START_SECONDS
     async with aiohttp.ClientSession() as session:
         while time.monotonic() < deadline and process.returncode is None:
             try:
-                async with session.get(url) as answer:
-                    if answer.status == 200:
+                async with session.get(url) as response:
+                    if response.status == 200:
                         return
             except aiohttp.ClientError:
                 await asyncio.sleep(0.05)
     if process.returncode is not None:
         raise Fatal(
             "MM-DEMO-STAND",
-            "Стенд не запустился; причину он назвал строкой выше",
-            "the stand did not start; the line above says why",
+            "Тестовый стенд не запустился; причина указана выше",
+            "the simulator did not start; see the error above",
         )
     raise Fatal(
-        "MM-DEMO-STAND", "Стенд не запустился: свободны ли порты?", "the stand did not start: are ports free?"
+        "MM-DEMO-STAND", "Тестовый стенд не запустился вовремя", "the simulator did not start in time"
     )
 
 
-async def read_people(session: aiohttp.ClientSession) -> list[dict[str, Any]]:
-    async with session.get("/stand/people") as answer:
-        return [orjson.loads(line) for line in (await answer.read()).splitlines() if line]
+async def read_people(portal_url: str) -> list[dict[str, Any]]:
+    async with aiohttp.ClientSession(portal_url) as session, session.get("/stand/people") as response:
+        return [orjson.loads(line) for line in (await response.read()).splitlines() if line]
 
 
 def consents(people: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Everyone whose account is trusted gives the consent; nobody else can."""
+    """Return a consent for each citizen with a verified account, because only they can give one."""
     return [
         {
-            "oid": str(one["oid"]),
-            "policy_number": one["policy_number"],
+            "oid": str(person["oid"]),
+            "policy_number": person["policy_number"],
             "consent": {"text": "демонстрационное согласие"},
         }
-        for one in people
-        if one["trusted"]
+        for person in people
+        if person["trusted"]
     ]
 
 
-def _is_adult_user(person: dict[str, Any]) -> bool:
-    return bool(person["trusted"]) and person["age"] >= 18
-
-
-def newcomer_of(people: list[dict[str, Any]]) -> dict[str, Any] | None:
-    """Gives the citizen who is left for a visitor to connect EMIAS; None where nobody can be connected."""
-    return next((one for one in people if _is_adult_user(one) and not one["planted"]), None)
-
-
-async def tell_connected(app: App, people: list[dict[str, Any]], portal: str) -> None:
-    """Tells the stand's portal, until cancelled, for whom EMIAS is connected: the cabinet shows it."""
-    accounts = [str(one["oid"]) for one in people[:SHOWN_ACCOUNTS]]
+async def report_links(app: App, people: list[dict[str, Any]], portal: str) -> None:
+    """Report the linked policies to the simulated portal, which displays their status. Run until canceled."""
+    accounts = [str(person["oid"]) for person in people[:MAX_REPORTED_ACCOUNTS]]
     before: list[str] | None = None
     async with aiohttp.ClientSession(portal) as session:
         while True:
@@ -342,104 +356,77 @@ async def tell_connected(app: App, people: list[dict[str, Any]], portal: str) ->
             await asyncio.sleep(1)
 
 
-async def once(app: App, people: list[dict[str, Any]], began: float) -> int:
-    """Links, migrates, delivers, audits, tells."""
-    rows = consents(people)
+async def run_once(app: App, people: list[dict[str, Any]], started_at: float) -> int:
+    """Link all policies, migrate, audit and print a summary. Return the exit code."""
     with show_progress() as progress:
-        linked = await run(app, ImportLinks(rows), progress)
-        moved = await run(app, Migrate(compare=False), progress)
-        audited = await run(app, AuditNow(lang=lang()), progress)
-    assert isinstance(moved, Migrated)
-    status = moved.status
-    waiting = {
-        state: _sum(status, state) for state in ("conflict", "invalid", "foreign", "no_consent", "refused")
-    }
-    seconds = time.monotonic() - began
+        linked = await run(app, ImportLinks(consents(people)), progress)
+        migrated = await run(app, Migrate(compare=False), progress)
+        audit = await run(app, AuditNow(lang=lang()), progress)
+    assert isinstance(migrated, Migrated)
+    status = migrated.status
     share = len(linked.linked) * 100 // max(len(people), 1)
-    print_localized(f"Людей {len(people)}, подключено {share} %", f"{len(people)} people, {share} % linked")
-    if out.is_terminal:
-        rest = format_counts(waiting, "state_") or localized("ничего", "nothing")
-        print_localized(
-            f"Записей {_sum(status, 'pairs')}, совпадают {_sum(status, 'level')}; остальное: {rest}",
-            f"{_sum(status, 'pairs')} records, {_sum(status, 'level')} in sync; the others: {rest}",
-        )
-    else:  # programs read this line, as the others below
-        print_localized(
-            f"Пар {_sum(status, 'pairs')}, сходятся {_sum(status, 'level')}, ждут человека: {waiting}",
-            f"{_sum(status, 'pairs')} pairs, {_sum(status, 'level')} level, for a person: {waiting}",
-        )
     print_localized(
-        f"Сверка: {'сходится' if audited.healthy else 'НЕ сходится'}",
-        f"Audit: {'agreed' if audited.healthy else 'NOT agreed'}",
+        f"Пациентов {len(people)}, подключено {share} %", f"{len(people)} patients, {share} % linked"
     )
-    if out.is_terminal:
-        show_audit(msgspec.to_builtins(audited))
-    else:  # programs read these lines
-        for finding in audited.findings[:20]:
-            out.print(msgspec.to_builtins(finding))
+    others = {
+        state: _total(status, state) for state in ("conflict", "invalid", "foreign", "no_consent", "refused")
+    }
+    rest = format_counts(others, "state_") or localized("нет", "none")
+    print_localized(
+        f"Записей {_total(status, 'pairs')}, совпадают {_total(status, 'level')}; остальные: {rest}",
+        f"{_total(status, 'pairs')} records, {_total(status, 'level')} in sync; the others: {rest}",
+    )
+    print_localized("Сверка:", "Audit:")
+    print_audit(msgspec.to_builtins(audit))
+    seconds = time.monotonic() - started_at
     print_localized(f"Готово за {seconds:.1f} с", f"Done in {seconds:.1f} s")
-    stuck = (
-        any(msgspec.structs.astuple(status.deliveries)) or _sum(status, "behind") or _sum(status, "refused")
+    is_stuck = (
+        any(msgspec.structs.astuple(status.deliveries))
+        or _total(status, "behind")
+        or _total(status, "refused")
     )
-    return 0 if audited.healthy and not stuck and not moved.errors else 1
+    return 0 if audit.healthy and not is_stuck and not migrated.errors else 1
 
 
-def _sum(status: Status, state: str) -> int:
+def _total(status: Status, state: str) -> int:
     return sum(getattr(kind, state) for kind in status.kinds.values())
 
 
-async def add_users(app: App) -> None:
-    """Adds the logins that `make demo` prints, one for each role and named like it."""
-    for name in DEMO_USERS:
-        await run(app, AddUser(name, name, DEMO_PASSWORD, actor="make demo"))
-
-
-async def live(
-    app: App,
-    people: list[dict[str, Any]],
-    stop: asyncio.Event,
-    at: tuple[int, int, int],
-    options: argparse.Namespace,
-    signer: channels.Signer | None,
-) -> int:
-    """Everything runs until Ctrl-C; people act in both systems by themselves."""
-    console, gosuslugi, emias = at
-    running = asyncio.create_task(serve_app(app, stop))
-    newcomer = newcomer_of(people)
-    connected = [one for one in people if one is not newcomer]
+async def run_live(app: App, visit: Visit, stop: asyncio.Event, options: argparse.Namespace) -> int:
+    """Serve the console and simulate activity in both systems until the demo is interrupted."""
+    server = asyncio.create_task(serve_app(app, stop))
     with show_progress() as progress:
-        await run(app, ImportLinks(consents(connected)), progress)
-    telling = asyncio.create_task(tell_connected(app, people, f"http://127.0.0.1:{gosuslugi}"))
-    for port in (gosuslugi, emias) if options.emias is None else (gosuslugi,):
-        async with (
-            aiohttp.ClientSession() as session,
-            session.put(f"http://127.0.0.1:{port}/stand/life", json={"rate": options.life}),
-        ):
-            continue
-    await add_users(app)
-    trusted = [one for one in connected if _is_adult_user(one)][:3]
-    out.print(f"{localized('Пульт', 'Console')}:    http://127.0.0.1:{console}/")
-    out.print(f"{localized('Госуслуги', 'Gosuslugi')}: http://127.0.0.1:{gosuslugi}/cabinet")
-    if options.emias is None:
-        out.print(f"{localized('ЕМИАС', 'EMIAS')}:     http://127.0.0.1:{emias}/registry")
-    else:
-        out.print(f"FHIR:      {app.config.systems.emias.base_url}")
-    logins = ", ".join(f"{one['login']} / {one['password']}" for one in trusted)
-    out.print(localized("Вход в кабинет: ", "Cabinet logins: ") + logins)
-    if newcomer is not None:
-        login = f"{newcomer['login']} / {newcomer['password']}"
-        print_localized(f"ЕМИАС ещё не подключён: {login}", f"EMIAS not yet connected: {login}")
-    print_localized("Вход в регистратуру: registrar / Demo-1", "Registry login: registrar / Demo-1")
-    names = ", ".join(f"{name} / {DEMO_PASSWORD}" for name in DEMO_USERS)
-    print_localized(f"Вход в пульт: {names}", f"Console logins: {names}")
-    if options.channels:
-        await channels.invite_visitor(app, signer, DEMO_PASSWORD)
-    print_localized("Остановить: Ctrl-C", "Stop: Ctrl-C")
+        await run(app, ImportLinks(consents(visit.others), actor="demo"), progress)
+        for number, role in enumerate(welcome.ROLES):
+            progress("users", number, len(welcome.ROLES))
+            await run(app, AddUser(role, role, welcome.PASSWORD, actor="demo"))
+    citizens = [visit.showcase, *visit.others] if visit.showcase else visit.others
+    reporter = asyncio.create_task(report_links(app, citizens, visit.portal_url))
+    simulated = [visit.portal_url] if options.emias else [visit.portal_url, visit.emias_url]
+    async with aiohttp.ClientSession() as session:
+        for url in simulated:
+            (await session.put(f"{url}/stand/life", json={"rate": options.life})).release()
+    await _print_welcome(app, visit, options)
     try:
-        await running
+        await server
     finally:
-        telling.cancel()
+        reporter.cancel()
     return 0
+
+
+async def _print_welcome(app: App, visit: Visit, options: argparse.Namespace) -> None:
+    suggestions = [welcome.link_suggestion(visit.portal_url, visit.showcase)] if visit.showcase else []
+    if options.channels:
+        suggestions += await channels.invite_visitor(app, visit.signer, welcome.PASSWORD)
+    else:
+        suggestions += welcome.default_suggestions()
+    if options.emias:
+        emias_line = f"FHIR: {app.config.systems.emias.base_url}"
+    else:
+        title = localized("Регистратура ЕМИАС", "EMIAS registry")
+        emias_line = f"{title}, {visit.emias_url}/registry:\n  registrar / Demo-1"
+    logins = welcome.write_logins(options.folder, visit.portal_url, emias_line, visit.others)
+    welcome.print_welcome(app.config.console.url, suggestions, logins, options.command)
 
 
 if __name__ == "__main__":

@@ -52,8 +52,8 @@ async def clinic_records(people: int, seed: int) -> dict[str, list[tuple[str, Do
     if world.returncode:
         raise Fatal(
             "MM-DEMO-STAND",
-            "Стенд не создал мир",
-            f"the stand made no world: {stderr.decode(errors='replace')}",
+            "Тестовый стенд не сгенерировал данные",
+            f"the simulator generated no data: {stderr.decode(errors='replace')}",
         )
     rows = [orjson.loads(line) for line in lines.splitlines()]
     records: dict[str, list[tuple[str, Doc]]] = {}
@@ -157,6 +157,12 @@ async def fhir_server(folder: Path, url: str | None, name: str = "hapi") -> Asyn
     if url is not None:
         yield url.rstrip("/")
         return
+    if not SERVICES.is_file():
+        raise Fatal(
+            "MM-DEMO-STAND",
+            "HAPI FHIR запускается только из исходного кода. Укажите адрес сервера FHIR в --emias-url",
+            "HAPI FHIR can be started only from the source tree. Specify a FHIR server with --emias-url",
+        )
     command = [sys.executable, str(SERVICES), "--folder", str(folder / "services")]
     try:
         started = await asyncio.create_subprocess_exec(*command, "start", name, stdout=PIPE, stderr=PIPE)

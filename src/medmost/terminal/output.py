@@ -55,10 +55,11 @@ def print_localized(ru: str, en: str, *, style: str = "") -> None:
 
 
 def print_wrapped(prefix: str, text: str, *, prefix_style: str = "", style: str = "") -> None:
-    """Print a paragraph with a hanging indent. Lines are broken only between words."""
-    lines = textwrap.wrap(
-        text, max(20, out.width - len(prefix)), break_long_words=False, break_on_hyphens=False
+    """Print text with a hanging indent. Lines are broken only between words."""
+    wrapper = textwrap.TextWrapper(
+        max(20, out.width - len(prefix)), break_long_words=False, break_on_hyphens=False
     )
+    lines = [line for paragraph in text.splitlines() for line in wrapper.wrap(paragraph)]
     out.print(Text.assemble((prefix, prefix_style), (f"\n{' ' * len(prefix)}".join(lines), style)))
 
 

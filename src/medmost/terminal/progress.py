@@ -21,6 +21,7 @@ STEP_TITLES: Final = {
     "check": ("Проверка систем", "Checking the systems"),
     "dictionaries.load": ("Загрузка справочников", "Loading dictionaries"),
     "documents.check": ("Проверка записей", "Checking records"),
+    "fhir": ("Запуск сервера FHIR", "Starting the FHIR server"),
     "file": ("Чтение файла", "Reading the file"),
     "indexes": ("Перестроение индексов", "Rebuilding indexes"),
     "journal.verify": ("Проверка журнала аудита", "Verifying the audit log"),
@@ -29,7 +30,10 @@ STEP_TITLES: Final = {
     "move": ("Перенос базы данных", "Moving the database"),
     "person.erase": ("Уничтожение данных", "Erasing data"),
     "restore": ("Восстановление базы данных", "Restoring the database"),
+    "service": ("Запуск medmost", "Starting medmost"),
+    "simulator": ("Генерация тестовых данных", "Generating test data"),
     "sync": ("Синхронизация", "Synchronizing"),
+    "users": ("Создание пользователей", "Creating users"),
 }
 """The titles of steps that only commands display. An operation listed here is displayed as it starts."""
 

@@ -177,3 +177,4 @@ async def test_demo_once_exits_zero(tmp_path: Path, seed: int) -> None:
     assert process.returncode == 0, output
     share = int(output.partition("подключено ")[2].partition(" %")[0])
     assert share >= 60, output
+    assert "{" not in output

@@ -17,6 +17,7 @@ import orjson
 import pytest
 import pytest_asyncio
 
+from medmost.terminal import control_client
 from support.e2e.acting import policies_at_both, settled
 from support.e2e.processes import Systems, ask, command, link_everyone, medmost, stand
 
@@ -141,3 +142,10 @@ async def test_pair_option_accepts_the_prefix(systems: Systems) -> None:
     plain, prefixed = [await command(systems, "pairs", "release", "--pair", id_) for id_ in ("7", "P-7")]
     assert prefixed == plain
     assert "MM-CLI-USAGE" not in prefixed.err
+
+
+@pytest.mark.parametrize(("operation", "step"), [("sync", "policy emias"), ("check", "check")])
+async def test_long_operation_reports_progress(systems: Systems, operation: str, step: str) -> None:
+    steps = []
+    await to_thread(control_client.ask, systems.folder, operation, {}, lambda name, *_: steps.append(name))
+    assert step in steps

@@ -18,15 +18,20 @@ from medmost.features.keys.secret_reload import check_secrets
 from medmost.features.links.consent_terms import terms_of
 from medmost.features.notifications.service import check_hosts
 from medmost.i18n.names import kind_name
+from medmost.operations.progress import Progress
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.capabilities import limits_of
 from medmost.systems.adapter.definition.language import SystemFile
 
+CHECK_STEPS = 3
+"""Both systems, the federal services and the installation itself."""
 
-async def check_systems(app: App, _: CheckSystems) -> CheckedSystems:
+
+async def check_systems(app: App, _: CheckSystems, progress: Progress) -> CheckedSystems:
     """Check both systems and the installation, and return the findings with recommended actions."""
     environment = app.config.environment.name
+    progress("check", 0, CHECK_STEPS)
     report = await check(
         app.context.mappings, app.systems, environment=environment, subscribe=app.subscribe, limits=True
     )
@@ -41,7 +46,9 @@ async def check_systems(app: App, _: CheckSystems) -> CheckedSystems:
         if finding.severity == "problem" or (finding.code, finding.system) not in inapplicable
     ]
     report.findings += unsupported_guarantees(app.config)
+    progress("check", 1, CHECK_STEPS)
     report.findings += await check_services(app)
+    progress("check", 2, CHECK_STEPS)
     report.findings += await app.database.read(partial(_mapping_findings, app=app))
     report.findings += await check_anchoring(app)
     report.findings += await check_secrets(app)

@@ -26,7 +26,7 @@ async def show_status(app: App, _: ShowStatus) -> Status:
 
 async def sync_now(app: App, request: SyncNow, progress: Progress) -> Synced:
     """Poll both systems immediately, then deliver until the engine is idle."""
-    poll_results = await app.engine.poll_once(resolve_kinds(app, request.kind))
+    poll_results = await app.engine.poll_once(resolve_kinds(app, request.kind), progress)
     await link_waiting(app)
     await TrialMonitor(app.engine, app.config.gate).look()
     return await deliver_all(app, poll_results, progress)

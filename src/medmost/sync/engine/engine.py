@@ -18,6 +18,7 @@ from medmost import failures
 from medmost.domain.errors import Unusable
 from medmost.domain.record import BOTH, Side
 from medmost.domain.stages import Stage
+from medmost.operations.progress import Progress, no_progress
 from medmost.queue.contract import Queue
 from medmost.queue.embedded import Wakeup
 from medmost.store import settings
@@ -198,14 +199,23 @@ class Engine:
         )
 
     # ------------------------------------------------------------ polling
-    async def poll_once(self, kinds: list[str] | None = None) -> dict[tuple[Side, str], PollResult]:
+    async def poll_once(
+        self, kinds: list[str] | None = None, progress: Progress = no_progress
+    ) -> dict[tuple[Side, str], PollResult]:
         """Poll every kind once, both systems concurrently, and then run the pending single-record reads."""
+
+        async def poll_kind(side: Side, kind: str, on_page: ProgressCallback) -> PollResult:
+            def report(read: int, total: int | None) -> None:
+                on_page(read, total)
+                progress(f"{kind} {side}", read, total)
+
+            return await self._poll_kind(side, kind, None, report)
 
         async def poll_side(side: Side) -> dict[tuple[Side, str], PollResult]:
             async with ListReaders[PollResult]() as lists:
                 for kind in list(self.context.mappings):
                     if kinds is None or kind in kinds:
-                        await lists.start(kind, partial(self._poll_kind, side, kind, None))
+                        await lists.start(kind, partial(poll_kind, side, kind))
                 return {(side, kind): result for kind, result in (await lists.results()).items()}
 
         await self._environment_guard.look()

@@ -34,7 +34,7 @@ from medmost.features.status.schemas import Status
 from medmost.features.users.schemas import AddUser
 from medmost.files.access import to_file_error
 from medmost.logging import configure
-from medmost.server.run import serve_app
+from medmost.server.run import serve_app, stop_on_signals
 from medmost.store.backends.sqlite_lock import StateLock
 from medmost.store.records import links
 from medmost.terminal.formatting import format_counts
@@ -96,6 +96,8 @@ def main(args: Sequence[str] | None = None) -> None:
     configure(json=False, level=logging.WARNING)
     try:
         code = asyncio.run(demo(options))
+    except asyncio.CancelledError:
+        code = 130
     except MedmostError as error:
         print_error(error)
         code = 2
@@ -128,9 +130,11 @@ def ports() -> tuple[int, int, int]:
 
 
 async def demo(options: argparse.Namespace) -> int:
-    stop = asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    """Start the simulator and medmost, and run the scenario that the options select. Return the exit code."""
+    task = asyncio.current_task()
+    assert task is not None
+    for number in (signal.SIGINT, signal.SIGTERM):  # `stop_on_signals` takes over once the service runs
+        asyncio.get_running_loop().add_signal_handler(number, task.cancel)
     folder: Path = options.folder.resolve()
     started_at = time.monotonic()
     console, gosuslugi, emias = ports()
@@ -152,9 +156,9 @@ async def demo(options: argparse.Namespace) -> int:
         if data is not None:
             return await data.synchronize(app)
         if visit is not None:
-            return await run_live(app, visit, stop, options)
+            return await run_live(app, visit, stop_on_signals(), options)
         if options.channels:
-            return await channels.run_once(app, consents(people), stop)
+            return await channels.run_once(app, consents(people), stop_on_signals())
         return await run_once(app, people, started_at)
 
 
@@ -187,19 +191,19 @@ def empty_folder(folder: Path) -> Iterator[None]:
             that the demo did not create. Nothing is deleted in either case.
     """
     folder.mkdir(parents=True, exist_ok=True)
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    _check_made_by_demo(folder)
+    # The marker is locked instead of the directory, which medmost locks when it creates its key file.
+    descriptor = os.open(folder / MARK, os.O_RDONLY | os.O_CREAT, 0o644)
     try:
         _claim(descriptor, folder)
-        _check_made_by_demo(folder)
         state = StateLock(folder / "state.db")  # `medmost run` may be using the directory
         state.take()
         state.release()
         for entry in folder.iterdir():
             if entry.is_dir() and not entry.is_symlink():
                 shutil.rmtree(entry)
-            else:
+            elif entry.name != MARK:
                 entry.unlink()
-        (folder / MARK).touch()
         yield
     finally:
         os.close(descriptor)

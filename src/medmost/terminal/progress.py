@@ -17,6 +17,7 @@ LINE_INTERVAL_SECONDS = 5.0
 STEP_TITLES: Final = {
     "audit": ("Сверка", "Reconciling"),
     "backup": ("Резервное копирование", "Backing up"),
+    "backup.verify": ("Проверка резервной копии", "Verifying the backup"),
     "bodies": ("Перешифрование записей", "Re-encrypting records"),
     "check": ("Проверка систем", "Checking the systems"),
     "dictionaries.load": ("Загрузка справочников", "Loading dictionaries"),

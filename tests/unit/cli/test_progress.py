@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import io
 import re
+import sqlite3
 import time
+from contextlib import closing
+from pathlib import Path
 
 import pytest
 from rich.console import Console
 
+from medmost.store.backends import sqlite_backup
 from medmost.terminal import progress
 from medmost.terminal.progress import show_progress
 
@@ -57,3 +61,23 @@ def test_terminal_gets_bars(monkeypatch: pytest.MonkeyPatch) -> None:
         report("check", 1, 4)
         wait_for(stream, "1 из 4 (25 %)")
     assert "━" in stream.getvalue()
+
+
+def test_backup_reports_pages_and_copies_one_snapshot(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sqlite_backup, "_PAGES_PER_STEP", 2)
+    copied = []
+    with closing(sqlite3.connect(tmp_path / "state.db", isolation_level=None)) as writer:
+        writer.executescript("PRAGMA journal_mode = wal; CREATE TABLE t AS SELECT zeroblob(40000) AS body")
+
+        def write_meanwhile(step: str, done: int, _total: int | None) -> None:
+            if step == "backup":
+                assert done not in copied, "the backup has restarted"
+                copied.append(done)
+                writer.execute("INSERT INTO t VALUES (1)")
+
+        sqlite_backup.back_up(tmp_path / "state.db", tmp_path / "copy.db", write_meanwhile)
+    assert len(copied) > 3
+    with closing(sqlite3.connect(tmp_path / "copy.db")) as copy:
+        assert copy.execute("SELECT COUNT(*) FROM t").fetchone() == (1,)

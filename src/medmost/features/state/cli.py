@@ -204,7 +204,8 @@ def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
         raise by_its_own_means()
     if not config.state.path.exists():  # the operation creates the database first
         act(folder, Backup(file=str(target)), as_json)
-    back_up(config.state.path, target)
+    with show_progress("backup") as progress:
+        back_up(config.state.path, target, progress)
     finish((0, {"file": str(target)}), as_json, at_terminal=print_confirmation)
 
 

@@ -11,12 +11,14 @@ from pathlib import Path
 
 from medmost.domain.errors import Fatal
 from medmost.files.access import SQLITE_SUFFIXES, inherit_owner, reason
+from medmost.operations.progress import Progress, no_progress
 from medmost.store.backends.sqlite_errors import damaged
 
+_PAGES_PER_STEP = 4096
 _HEADER = b"SQLite format 3\0"
 
 
-def back_up(state: Path, target: Path) -> None:
+def back_up(state: Path, target: Path, progress: Progress = no_progress) -> None:
     """Write a consistent copy of a database that may be in use, without blocking its writer.
 
     The copy gets its final name only after it has been verified and flushed to disk, so a failed backup
@@ -31,7 +33,7 @@ def back_up(state: Path, target: Path) -> None:
         handle, name = tempfile.mkstemp(prefix=".medmost-unfinished-", dir=target.parent)
         os.close(handle)
         unfinished = Path(name)
-        _copy(state, unfinished)
+        _copy(state, unfinished, progress)
         inherit_owner(unfinished)
         _flush(unfinished)
         _remove(target, SQLITE_SUFFIXES[1:])  # SQLite would apply an earlier backup's log to this one
@@ -63,7 +65,7 @@ def _check_target(state: Path, target: Path) -> None:
     )
 
 
-def _copy(state: Path, copy: Path) -> None:
+def _copy(state: Path, copy: Path, progress: Progress) -> None:
     source_uri = f"{state.absolute().as_uri()}?mode=ro"
     with (
         closing(sqlite3.connect(source_uri, uri=True, timeout=30)) as source,
@@ -71,7 +73,12 @@ def _copy(state: Path, copy: Path) -> None:
     ):
         source.execute("BEGIN")  # hold one snapshot, and report a lock instead of waiting for it forever
         source.execute("SELECT COUNT(*) FROM sqlite_master").fetchall()
-        source.backup(written)
+        source.backup(
+            written,
+            pages=_PAGES_PER_STEP,
+            progress=lambda _, remaining, total: progress("backup", total - remaining, total),
+        )
+    progress("backup.verify", 0, None)
     with closing(sqlite3.connect(copy)) as reopened:
         if reopened.execute("PRAGMA quick_check(1)").fetchone()[0] != "ok":
             raise damaged(state)

@@ -19,6 +19,11 @@ from support.ports import free_port
 pytestmark = pytest.mark.slow
 
 
+def fixed_words(screen: str) -> list[str]:
+    """Return the words of the start screen, without the addresses, paths and accounts that vary."""
+    return [word for word in screen.split() if not re.search(r"/|moskvich|Demo-", word)]
+
+
 async def test_demo_output_matches_guide(tmp_path: Path) -> None:
     start, cancel_script, *_ = shell_blocks(read_guide("first-hour", "ru"))
     console, gosuslugi, emias = (free_port() for _ in range(3))
@@ -27,6 +32,8 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
         "ARGS": f"--folder {tmp_path / 'demo'} --people 60 --life 0",
         "PYTHONUNBUFFERED": "1",
     }
+    for name in ("MAKEFLAGS", "MAKEOVERRIDES"):  # they carry the ARGS of `make test`, which would win
+        environ.pop(name, None)
     log = tmp_path / "demo.log"
     with log.open("wb") as out:
         demo = await asyncio.create_subprocess_exec(
@@ -41,9 +48,8 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
 
         lines = await until(read_banner, "the addresses", 120)
         documented = re.findall(r"```text\n(.*?)```", read_guide("first-hour", "ru"), re.DOTALL)[0]
-        assert [line.partition(":")[0] for line in documented.splitlines()] == [
-            line.partition(":")[0] for line in lines.splitlines() if ":" in line
-        ][-len(documented.splitlines()) :]
+        expected = fixed_words(documented)
+        assert fixed_words(lines)[-len(expected) :] == expected
         code, output = await run_shell(
             cancel_script.replace("8802", str(emias)) + "\necho; echo $id", tmp_path, dict(os.environ)
         )

@@ -45,7 +45,7 @@ def test_documentation_has_no_deprecated_terms() -> None:
 
 def test_operator_catalogs_use_standard_terms() -> None:
     terms = ("пульт", "противоречи", "взгляд", "в бою", "таблиц[аыуе] полей", "не чита[ею]тся", "за проход")
-    for name in CATALOGS[:2]:
+    for name in CATALOGS:
         assert find_terms((ROOT / "src/medmost" / name).read_text(encoding="utf-8"), terms) == []
 
 

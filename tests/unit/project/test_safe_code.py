@@ -60,6 +60,7 @@ CONNECTING_MODULES = {
     "self_checks.py": "notices.heartbeat",
     "sender.py": "notices.hosts",
     "demo.py": "the stand that it has started",
+    "welcome.py": "the stand that it has started",
     "channels.py": "the stand that it has started",
     "fhir_data.py": "--emias-url, or the FHIR server that the demo has started",
     "fhir_clinic.py": "the stand that it has started",

@@ -99,8 +99,9 @@ class SqliteDatabase(Database):
             Unusable: The file is corrupt or cannot be written. After an I/O error, all later writes fail too,
                 because a successful fsync cannot be trusted after a failed one.
         """
+        context = copy_context()  # the journal reads the caller's context variables
         return await asyncio.get_running_loop().run_in_executor(
-            self._writer_thread, copy_context().run, self._named, self._transaction, work
+            self._writer_thread, lambda: context.run(lambda: self._named(self._transaction, work))
         )
 
     def _transaction(self, work: Work[T]) -> T:

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, TypeVar
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from medmost.domain.errors import MedmostError, Transient
 
+if TYPE_CHECKING:
+    from asyncio import Event
+
 INTERNAL: Final = "MM-INTERNAL"
+RESTART_SECONDS: Final = 30.0
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
@@ -36,6 +42,26 @@ def contained(error: Exception, event: str, **context: object) -> MedmostError:
         f"внутренняя ошибка ({name}): передайте в поддержку строку журнала работы с этим кодом",
         f"an internal error occurred ({name}): send the log line that contains this code to support",
     )
+
+
+def restarting(job: partial[Coroutine[Any, Any, None]], stop: Event) -> Coroutine[Any, Any, None]:
+    """Return a coroutine that runs a background job, and starts it again after an unexpected exception."""
+    import asyncio  # short commands import this module, but need no event loop
+
+    async def run() -> None:
+        while True:
+            try:
+                return await job()
+            except MedmostError:
+                raise
+            except Exception as error:
+                report(error, "a background job failed, restarting it", INTERNAL, job=job.func.__qualname__)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(stop.wait(), RESTART_SECONDS)
+                return None
+
+    run.__qualname__ = job.func.__qualname__  # identifies the job in a list of tasks
+    return run()
 
 
 async def in_halves(

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import structlog
 
+from medmost import failures
 from medmost.app import App, status_events
 from medmost.config import Config
 from medmost.domain.record import Side
@@ -52,36 +53,39 @@ def jobs(
 ) -> list[Coroutine[Any, Any, None]]:
     """Return the jobs for a process with these roles. `medmost run` has all roles.
 
-    A job that must run in only one process at a time acquires its own lease.
+    A job that must run in only one process at a time acquires its own lease. An unexpected
+    exception in a feature's job restarts that job, so synchronization continues.
     """
     app.metrics.set_roles(roles)
-    coroutines = [
-        app.engine.run(stop, roles),
-        app.agreed.keep(stop),
-        save_throughput(app, stop, schedules="schedule" in roles),
-        SecretReloader(app).keep(stop, tells="notify" in roles),
+    features: list[partial[Coroutine[Any, Any, None]]] = [
+        partial(save_throughput, app, stop, schedules="schedule" in roles),
+        partial(SecretReloader(app).keep, stop, tells="notify" in roles),
     ]
     if "schedule" in roles:
-        coroutines += [
-            TrialMonitor(app.engine, app.config.gate).run(stop),
-            end_pauses_in_time(app, stop),
-            link_what_waits(app, stop),
-            check_policies(app, stop),
-            take_event_answers(app, stop),
+        features += [
+            partial(TrialMonitor(app.engine, app.config.gate).run, stop),
+            partial(end_pauses_in_time, app, stop),
+            partial(link_what_waits, app, stop),
+            partial(check_policies, app, stop),
+            partial(take_event_answers, app, stop),
         ]
         if app.config.systems.gosuslugi.remd.documents == "medmost":
-            coroutines.append(PlannedDocuments(app.engine, app.drafts).run(stop))
+            features.append(partial(PlannedDocuments(app.engine, app.drafts).run, stop))
     if "notify" in roles:
-        coroutines += [
-            forward_events(app.notifier, app.database, app.wakeup, stop),
-            check_certificate_and_disk(app, stop),
-            Anchoring(app).keep(stop),
+        features += [
+            partial(forward_events, app.notifier, app.database, app.wakeup, stop),
+            partial(check_certificate_and_disk, app, stop),
+            partial(Anchoring(app).keep, stop),
         ]
     if "audit" in roles:
-        coroutines += [run_requested_jobs(app, operate, stop), execute_slices(app, stop)]
+        features += [partial(run_requested_jobs, app, operate, stop), partial(execute_slices, app, stop)]
     if SERVES & set(roles):
-        coroutines += [refresh_metrics(app, stop), send_heartbeat(app, stop)]
-    return coroutines
+        features += [partial(refresh_metrics, app, stop), partial(send_heartbeat, app, stop)]
+    return [
+        app.engine.run(stop, roles),
+        app.agreed.keep(stop),
+        *(failures.restarting(job, stop) for job in features),
+    ]
 
 
 async def refresh_metrics(app: App, stop: asyncio.Event) -> None:

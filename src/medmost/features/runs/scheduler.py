@@ -9,9 +9,9 @@ from typing import get_args
 import msgspec
 import structlog
 
+from medmost import failures
 from medmost.app import App
 from medmost.config.settings import Audit
-from medmost.domain.errors import MedmostError
 from medmost.domain.values.maintenance_windows import parse
 from medmost.features.runs import store as runs
 from medmost.features.runs.audit.sliced import execute_slice as audit_slice
@@ -94,7 +94,8 @@ def _claim_next(tx: Transaction, now: float) -> AuditNow | Migrate | None:
 async def _execute(operate: Operate, request: AuditNow | Migrate) -> None:
     try:
         await operate(request.operation, msgspec.to_builtins(request), no_progress)
-    except MedmostError as error:  # a run that has started also records the error itself
+    except Exception as raised:  # a run that has started also records an expected error itself
+        error = failures.contained(raised, "a background run failed", run=request.run)
         log.warning("background run failed", operation=request.operation, run=request.run, code=error.code)
 
 

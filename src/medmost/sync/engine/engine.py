@@ -105,17 +105,20 @@ class Engine:
     async def run(self, stop: asyncio.Event, roles: Collection[str] = ALL) -> None:
         """Run the loops for `roles` until `stop` is set.
 
-        If a loop raises an exception, stop all loops and propagate it. Pending work remains in the database.
+        Polling, housekeeping and remapping restart after an unexpected exception. Any other exception stops
+        all loops and is propagated. Pending work remains in the database.
         """
-        housekeeping_loop = self._housekeeping_loop(stop, may_lead="schedule" in roles)
+        housekeeping_loop = failures.restarting(
+            partial(self._housekeeping_loop, stop, may_lead="schedule" in roles), stop
+        )
         loops = [_cancel_on_stop(housekeeping_loop, stop), self._wake_on_stop(stop)]
         loops.append(self.leaders.keep(stop, delivers="deliver" in roles, polls="poll" in roles))
-        loops.append(remap.run(self.context, self.database, stop))
+        loops.append(failures.restarting(partial(remap.run, self.context, self.database, stop), stop))
         if "deliver" in roles:
             loops += [deliverer.run(stop) for deliverer in self.deliverers.values()]
         if "poll" in roles:
             loops += [
-                _cancel_on_stop(loop(side, stop), stop)
+                _cancel_on_stop(failures.restarting(partial(loop, side, stop), stop), stop)
                 for side in BOTH
                 for loop in (self._poll_loop, self._watch_loop)
             ]

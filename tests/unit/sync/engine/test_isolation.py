@@ -15,8 +15,10 @@ from standardwebhooks import Webhook
 
 from medmost.domain.limits import MAX_DEPTH, MAX_EMPTY_PAGES
 from medmost.domain.record import Side
+from medmost.features.runs.audit.compare import audit
+from medmost.features.runs.audit.repair import repair
 from medmost.store.records import deliveries, pairs
-from medmost.sync.engine import engine
+from medmost.sync.engine import engine, housekeeping
 from medmost.sync.inbound import ingest
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound import claim, deliver, results
@@ -126,6 +128,24 @@ async def test_exception_in_ingestion_holds_one_record(
         assert await problems(here) == {refs[3]: "MM-RECORD-FAILED"}
         assert await here.states(KIND) == {"level": 4, "invalid": 1}
         assert (await here.engine.pollers[E].poll_once(KIND)).read == 0
+
+
+async def test_audit_reports_a_deep_record_and_repairs_a_failed_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with town(tmp_path) as here:
+        refs = add(here)
+        here.emias.edit(KIND, refs[0], extra=orjson.loads("[" * 300 + "]" * 300))
+        with monkeypatch.context() as patch:
+            fail_ingestion(patch, refs[1])
+            await here.settles()
+        report = await audit(
+            here.context, here.database, here.systems, [KIND], lambda *_: None, pauses=(0.0,)
+        )
+        await repair(here.context, here.database, here.systems, report.findings)
+        await here.settles()
+        assert await problems(here) == {refs[0]: "MM-RECORD-DEPTH"}
+        assert len(here.gosuslugi.refs(KIND)) == 4
 
 
 async def test_exception_in_mapping_holds_one_record(tmp_path: Path) -> None:
@@ -265,6 +285,19 @@ async def test_endless_list_delays_neither_other_kinds_nor_the_shutdown(
 
         async with running(here):
             await until(delivered)
+
+
+async def test_failed_housekeeping_is_restarted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    attempts: list[object] = []
+
+    async def tried_twice() -> bool:
+        return len(attempts) > 1
+
+    monkeypatch.setattr("medmost.failures.RESTART_SECONDS", 0.01)
+    fail_if(monkeypatch, housekeeping, "run_housekeeping", lambda *call: not attempts.append(call))
+    async with town(tmp_path) as here, running(here):
+        await until(tried_twice)
+        assert here.engine.running
 
 
 async def test_shutdown_abandons_hanging_requests_without_duplicates(

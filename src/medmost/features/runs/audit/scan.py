@@ -9,6 +9,7 @@ from functools import partial
 import msgspec
 
 from medmost.domain.errors import Transient
+from medmost.domain.held_records import within_limits
 from medmost.domain.record import Observation, Side
 from medmost.features.runs.audit.digest import Digester, RecordDigest
 from medmost.features.runs.audit.known_state import paired_refs, stored_documents
@@ -215,6 +216,8 @@ def _document_digests(observations: Sequence[Observation], digester: Digester) -
     """Return the digest of each document, or None for personal records, which are never cached."""
     cacheable = not digester.kind.personal
     return [
-        digester.document(observation.doc) if cacheable and observation.doc is not None else None
+        digester.document(within_limits(observation.doc))
+        if cacheable and observation.doc is not None
+        else None
         for observation in observations
     ]

@@ -51,7 +51,9 @@ def read_markup(file: IO[bytes]) -> dict[str, SheetMarkup]:
         paths = {name.lower().replace("\\", "/"): name for name in archive.namelist()}
 
         def scan(path: str, scanner: _Scanner) -> None:
-            parser = etree.XMLParser(target=scanner, resolve_entities=False, recover=True, huge_tree=True)
+            parser = etree.XMLParser(
+                target=scanner, resolve_entities=False, no_network=True, recover=True, huge_tree=True
+            )
             if path.lower() in paths:
                 for chunk in _chunks(archive, paths[path.lower()]):
                     parser.feed(chunk)

@@ -298,7 +298,12 @@ class Process:
         app: Any = SimpleNamespace(context=self.context, database=self.database, config=config)
 
         async def run() -> None:
-            erased = await erase_person(app, ErasePerson(patient, actor="officer"))
+            try:
+                erased = await erase_person(app, ErasePerson(patient, actor="officer"))
+            except MedmostError as error:
+                if error.code != "MM-ERASE-NOBODY":  # already erased under another number
+                    raise
+                return
             Path(erased.act).unlink()
 
         self.begin(run())

@@ -440,12 +440,14 @@ class _Bench:
                 if not self.log.is_decided(ref, "status")]  # fmt: skip
 
     def lost_for_good(self) -> list[str]:
-        """What a write lost before anybody could know of a release is back in the end."""
+        """What a write lost before anybody could know of a release is back in the end, unless it is held."""
         emias = self.portals["emias"]
         return [
             f"field-lost: {RARE['emias']} of {ref} never came back"
             for ref in sorted(self.log.met_by_release)
-            if (doc := emias.of("policies")[ref].doc) is not None and not doc.get(RARE["emias"])
+            if (doc := emias.of("policies")[ref].doc) is not None
+            and not doc.get(RARE["emias"])
+            and self.state.get(self.pair_of.get(("policies", "emias", ref), 0)) != "quarantined"
         ]
 
     def of_itself(self) -> list[str]:

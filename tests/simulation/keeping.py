@@ -95,6 +95,8 @@ def _needless(log: Log, portals: dict[str, Portal], account: Account) -> Iterato
         if state == "quarantined" and pair not in account["met"] and _two_patients(log, portals, held[pair]):
             # a clinic has corrected one of them before medmost knew both: only people know who is right
             continue
+        if state == "quarantined" and _moved_and_reassigned(portals["emias"], held[pair]):
+            continue
         if state == "quarantined":
             yield f"conflict: {kind} pair {pair} is quarantined, and no stranger's record was shown for it"
             continue
@@ -117,6 +119,24 @@ def _two_patients(log: Log, portals: dict[str, Portal], row: tuple[Any, ...]) ->
         log.person(patient_of(side, COLLECTION[kind], one.doc)) for side, one in there if one and one.doc
     }
     return len(people) == len(BOTH)
+
+
+def _moved_and_reassigned(emias: Portal, row: tuple[Any, ...]) -> bool:
+    """Return whether a visit got both another time and another patient since medmost last read it.
+
+    medmost cannot distinguish that from a response with another patient's visit.
+    """
+    _, kind, _, _, _, _, _, ref, known_version, _ = row
+    versions = [
+        hour_of("emias", effect.after)
+        for effect in emias.effects
+        if (effect.collection, effect.ref) == ("visits", ref)
+        and effect.version >= known_version
+        and effect.after
+    ]
+    return kind == "visit" and any(
+        later[0] != versions[0][0] and later[1:] != versions[0][1:] for later in versions
+    )
 
 
 def _held_alone(portals: dict[str, Portal], account: Account) -> Iterator[str]:

@@ -27,6 +27,8 @@ class RestoreLog(Log):
     copied: set[str] = field(default_factory=set)
     unpaired: set[str] = field(default_factory=set)  # visits whose pair a rollback has destroyed
     unmatchable: set[str] = field(default_factory=set)
+    deleted_copies: set[str] = field(default_factory=set)
+    revived: set[str] = field(default_factory=set)  # labels with a copy that was deleted before a restore
     _labels_by_pair: dict[str, str] = field(default_factory=dict)
 
     def effect(self, portal: Portal, effect: Effect, kept: Kept) -> None:
@@ -47,6 +49,8 @@ class RestoreLog(Log):
             self.problems.append(f"wrong-patient: {where} overwrote another record")
         if not self._consented(patient, effect.asked):
             self.problems.append(f"no-consent: {where} without a link in force")
+        if effect.op == "delete":
+            self.deleted_copies.add(label)
         if effect.op == "delete" and side == "emias":
             self.problems.append(f"deleted: {where} though nobody deleted it")
         if effect.op == "create" and effect.origin is not None:
@@ -58,6 +62,7 @@ class RestoreLog(Log):
     def system_restored(self, portals: dict[str, Portal], side: str) -> None:
         """Stop expecting the records and cancellations that neither system has any more."""
         visits, results = _records(portals, "visits"), _records(portals, "results")
+        self.revived |= self.deleted_copies
         # Results are never written to EMIAS.
         self.lost |= (
             self.owners.keys() - visits.keys() - {label for label in results if results[label]["emias"]}
@@ -85,7 +90,8 @@ class RestoreLog(Log):
             copies = found[collection][label]
             if label in self.unmatchable:
                 continue
-            if any(len(copies[side]) > 1 for side in BOTH):
+            # A restore can bring back a copy that medmost had replaced. An operator must be asked about it.
+            if any(len(copies[side]) > 1 for side in BOTH) and label not in self.revived & held:
                 problems.append(f"doubled: {label} exists twice in one system")
             elif label in self.lost | held or patient in self.withdrawing or not self.has_link(patient or ""):
                 continue

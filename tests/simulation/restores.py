@@ -63,13 +63,21 @@ class RecoveringProcess(Process):
         self.begin(run())
 
     def repair_all(self, then: Callable[[], None]) -> None:
-        """Run `medmost audit --repair` as if the audit had reported every pair. Its scan needs threads."""
+        """Run `medmost audit --repair` as if the audit had reported every record. Its scan needs threads."""
 
         def findings(tx: sqlite3.Connection) -> list[Finding]:
             query = "SELECT kind, g_ref, e_ref FROM pair WHERE state != 'closed' AND kind != 'policy'"
+            paired = [(kind, dict(zip(Side, refs, strict=True))) for kind, *refs in tx.execute(query)]
+            known = {(side, ref) for _, refs in paired for side, ref in refs.items()}
+            unpaired = [
+                (collection.removesuffix("s"), {Side(side): ref})
+                for side, portal in self.town.portals.items()
+                for collection in LABEL
+                for ref in portal.live(collection)
+                if (side, ref) not in known
+            ]
             return [
-                Finding(kind=kind, what="differing", key="", refs=dict(zip(Side, refs, strict=True)))
-                for kind, *refs in tx.execute(query)
+                Finding(kind=kind, what="differing", key="", refs=refs) for kind, refs in paired + unpaired
             ]
 
         async def run() -> None:

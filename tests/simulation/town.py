@@ -420,7 +420,7 @@ class Town:
         gone = {self.log.person(one) for one in self.patients[::ONE_IN]}
         words = self._entered_about(gone)
         before = shutil.copy(self.path, self.folder / "before.sqlite")
-        for patient in sorted(filter(None, gone)):
+        for patient in sorted(filter(None, gone)) + self._numbers_to_name(gone):
             self.process.erase(patient)
         self.run_for(1.0)
         self._kill("erased")
@@ -439,6 +439,22 @@ class Town:
             for word in sorted(words)
             if orjson.dumps(word) in text
         ]
+
+    def _numbers_to_name(self, patients: set[str | None]) -> list[str]:
+        """Return previous numbers that medmost may be unable to attribute, so the patient must name them.
+
+        That is the case if one of the two policies is held, or if they have different last names.
+        """
+        assert self.process is not None
+        account, emias = bridge.dump(self.process.database), self.portals["emias"]
+        held = {row[7] for row in account["pairs"] if row[2] in ("quarantined", "ambiguous")}
+        policies = {ref: emias.doc("policies", ref) for ref in emias.live("policies")}
+        numbers = []
+        for old, new in sorted(self.log.renamed.items()):
+            refs = [ref for ref, doc in policies.items() if doc["policyNumber"] in (old, new)]
+            if new in patients and (held & {*refs} or len({policies[ref]["lastName"] for ref in refs}) > 1):
+                numbers.append(old)
+        return numbers
 
     def _entered_about(self, patients: set[str | None]) -> set[str]:
         """Returns their numbers, and what people have entered about them alone, as either side shows it."""

@@ -79,8 +79,12 @@ def merge(pair: Pair, kind: Kind) -> MergeResult:
         if kind.clinical and result.conflicts:
             result.writes.clear()
             result.decided.clear()
-        if gosuslugi.makes_way and not result.conflicts and result.writes.keys() == {Side.GOSUSLUGI}:
-            result.writes[Side.GOSUSLUGI] = PlannedWrite("delete", {})  # rule: swaps-make-way
+        if gosuslugi.makes_way and not result.conflicts and Side.GOSUSLUGI in result.writes:
+            # The copy is deleted only after EMIAS has confirmed the changes from it (rule: swaps-make-way).
+            if Side.EMIAS in result.writes or emias.sent is not None:
+                del result.writes[Side.GOSUSLUGI]
+            else:
+                result.writes[Side.GOSUSLUGI] = PlannedWrite("delete", {})
     else:
         _merge_presence(pair, kind, result)
     return result

@@ -20,12 +20,13 @@ from medmost.domain.values import parse
 from medmost.features.common.service import kind_title
 from medmost.features.erasure.certificate import ErasureAct, write_act
 from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureAct
+from medmost.features.erasure.scope import numbers_of_patient
 from medmost.features.runs.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.files.access import inherit_owner, make_directory, reason
 from medmost.mapping import cache
 from medmost.store import erasure
 from medmost.store.history import journal
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import links, pairs
 from medmost.store.recovery_files import Erasure
 from medmost.store.transaction import Transaction
 
@@ -107,7 +108,7 @@ def _kept_act(app: App, number: str) -> Path:
 def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
     """Collect the data for the certificate before the erasure makes it unreadable."""
     cipher, now = app.context.cipher, app.context.clock.now()
-    people = patients.group(tx, links.patient_index(cipher, number))
+    people = numbers_of_patient(tx, app.context, number)
     known, consents = erasure.pairs_of(tx, people), links.all_for_patients(tx, cipher, people)
     if not known and not consents:
         ru, en = (
@@ -156,7 +157,7 @@ def _name(tx: Transaction, app: App, policies: list[int]) -> str:
 def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> tuple[str, Erasure]:
     """Erase the patient. Return the journal entry and the entry for the recovery log."""
     cipher, now = app.context.cipher, app.context.clock.now()
-    people = patients.group(tx, links.patient_index(cipher, act.policy))
+    people = numbers_of_patient(tx, app.context, act.policy)
     ids = list(erasure.pairs_of(tx, people))
     marks = erasure.erase(tx, cipher, people, act.id, now, actor)
     app.context.behind.take(ids)  # also remove the pairs from memory

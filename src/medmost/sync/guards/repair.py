@@ -100,6 +100,8 @@ def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
     ]
     for side in lost:
         if pair.side(side.other).presence == Presence.HERE:
+            if (ref := pair.side(side).ref) is not None:  # a restored system can give this ID to a new record
+                work.bind(pair.kind, side, ref, None)
             reset_side(pair, side)
     merged = merge(pair, kind)
     unresolved = [] if merged.writes or merged.conflicts else _differing_fields(pair, task.fields)

@@ -12,6 +12,7 @@ import msgspec
 from medmost.domain.reassignment import detach_record, recreate_copy, same_key_except_patient
 from medmost.domain.record import Side, SideState
 from medmost.domain.states import Hold, Presence
+from medmost.mapping.clinical_parts import UNMAPPED
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry import compare
 from medmost.sync.inbound.find_pair import match
@@ -37,7 +38,10 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
         work.context.kind(record.observation.kind),
         row.pair.side(record.observation.side),
     )
-    if not kind.personal or record.reading is None or record.reading.problems:
+    if not kind.personal or record.reading is None:
+        return False
+    # An unmapped member holds the record, but its copy must still leave the wrong patient.
+    if any(problem.reason != UNMAPPED for problem in record.reading.problems):
         return False
     ended = kind.key_released(record.reading.fields)
     rivals = [

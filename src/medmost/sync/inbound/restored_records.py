@@ -7,7 +7,7 @@ from typing import Final
 from medmost.domain.pairing import reset_side
 from medmost.domain.record import Side, SideState
 from medmost.domain.restores import compare_times, rewind_side
-from medmost.domain.states import PairState, Presence
+from medmost.domain.states import Hold, PairState, Presence
 from medmost.store import settings
 from medmost.store.records import cursors, refs
 from medmost.store.records.pairs import PairRow
@@ -40,6 +40,8 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
     if state.ref != observation.ref:
         if _reuses_previous_id(work, row, record):
             work.bind(kind.name, side, observation.ref, None)
+        elif _is_current(work, row, record) and (repairing or _recently_restored(work, side)):
+            _reconcile_previous_id(work, row, record)
         return
     if observation.version > state.version or (observation.gone and state.presence == Presence.GONE):
         return
@@ -111,6 +113,30 @@ def _reuses_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservatio
     return later and not work.late and record.moved_to is None and is_for_other_patient(work, row, record)
 
 
+def _is_current(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether the record was read after the pair's record on that side was last stored."""
+    observation = record.observation
+    stored_at = row.seen.get(observation.side.value, work.now)
+    listed = not work.late and stored_at < work.cycle_started_at(observation.side, observation.kind)
+    return listed or record.read_at >= stored_at
+
+
+def _reconcile_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation) -> None:
+    """Handle a record that exists after a restore under an ID that the pair has stopped using.
+
+    Another patient's record is a new one that was given the ID. The same patient's record is probably the
+    pair's previous record, which the restore brought back, so an operator must review it.
+    """
+    observation, kind = record.observation, work.context.kind(row.pair.kind)
+    if record.reading is None or record.moved_to is not None or row.pair.closed:
+        return
+    if is_for_other_patient(work, row, record):
+        work.bind(kind.name, observation.side, observation.ref, None)
+    elif row.pair.hold is None and not kind.key_released(record.reading.fields):
+        row.pair.hold = Hold.SURPLUS
+        replan(work, row)
+
+
 def _refresh_time(work: UnitOfWork, row: PairRow, record: MappedObservation) -> None:
     """Store the modification time of an unchanged record, so that polling can skip it from now on."""
     observation = record.observation
@@ -133,7 +159,11 @@ def _report(work: UnitOfWork, record: MappedObservation) -> None:
     side, kind = record.observation.side, record.observation.kind
     work.count_for_brakes(side, kind, older=True)
     work.note("incident", f"{RESTORED} {side.value}")
-    name = rescan_setting(side)
-    if not 0 <= work.now - float(settings.setting(work.tx, name) or 0) < RESCAN_INTERVAL_SECONDS:
-        settings.set_setting(work.tx, name, str(work.now))
+    if not _recently_restored(work, side):
+        settings.set_setting(work.tx, rescan_setting(side), str(work.now))
         cursors.rewind_system(work.tx, side.value)
+
+
+def _recently_restored(work: UnitOfWork, side: Side) -> bool:
+    rescanned_at = float(settings.setting(work.tx, rescan_setting(side)) or 0)
+    return 0 <= work.now - rescanned_at < RESCAN_INTERVAL_SECONDS

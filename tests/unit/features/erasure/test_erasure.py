@@ -372,3 +372,31 @@ async def test_the_search_at_the_end_of_each_flow_finds_a_body_without_its_patie
 
         await here.database.write(plant)
     assert left_of_erased(tmp_path, [anna]) == {"before": {ANNA}, "after": {ANNA}}
+
+
+@pytest.mark.parametrize(("first_name", "remaining"), [(None, 0), ("Близнец", 1)])
+async def test_erasure_covers_other_policies_without_a_link(
+    tmp_path: Path, first_name, remaining: int
+) -> None:
+    async with town(tmp_path) as here:
+        changes = {"first_name": first_name} if first_name else {}
+        here.emias.put("policy", policy(Side.EMIAS, ANNA))
+        here.emias.put("policy", policy(Side.EMIAS, ANNA, policy_number=RENUMBERED, **changes))
+        await here.settles()
+        await erase(here, tmp_path / "act.txt")
+        assert sum((await here.states("policy")).values()) == remaining
+
+
+async def test_certificate_is_written_for_a_link_with_a_confirmed_policy(tmp_path: Path) -> None:
+    async with town(tmp_path) as here:
+        await settle_down(here)
+
+        def confirm(tx) -> None:
+            cipher = here.context.cipher
+            (link,) = links.of_patients(tx, cipher, [links.patient_index(cipher, ANNA)])
+            link.confirmed[link.policy_pair] = link.holder
+            links.save(tx, cipher, [link])
+
+        await here.database.write(confirm)
+        await erase(here, tmp_path / "act.txt")
+    assert NAMES[ANNA] in (tmp_path / "act.txt").read_text(encoding="utf-8")

@@ -14,6 +14,8 @@ from medmost.features.runs.audit.repair import repair
 from medmost.store.controls import drift
 from medmost.store.records import refs
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import Town, town
 from support.memory.patients import (
     ANNA,
@@ -209,3 +211,44 @@ async def test_update_is_not_sent_to_nonexistent_id(here: Town) -> None:
     await here.engine.pollers[G].poll_once("visit")
     await here.engine.deliverers[E].run_until_idle(0.0)
     assert here.emias.written("visit") == []
+
+
+async def audit_and_repair(here: Town) -> None:
+    report = await audit(here.context, here.database, here.systems, ["visit"], lambda *_: None, pauses=(0.0,))
+    await repair(here.context, here.database, here.systems, report.findings)
+
+
+async def test_id_of_a_lost_record_can_be_reused_for_the_same_patient(here: Town) -> None:
+    restore = here.gosuslugi.back_up()
+    here.emias.put("visit", visit(E, ANNA, 9))
+    await here.settles()
+    (lost,) = here.gosuslugi.refs("visit")
+    restore()
+    await audit_and_repair(here)
+    assert here.gosuslugi.put("visit", visit(G, ANNA, 10)) == lost
+    await here.settles()
+    assert visits(here, G) == visits(here, E) == [(ANNA, 9, "booked"), (ANNA, 10, "booked")]
+
+
+async def test_replaced_copy_that_a_restore_brings_back_is_held(here: Town) -> None:
+    ref = here.emias.put("visit", visit(E, ANNA, 9))
+    await here.settles()
+    restore = here.gosuslugi.back_up()
+
+    def make_way(tx) -> None:
+        work = UnitOfWork(tx, here.context, "test")
+        row = work.rows[work.alias("visit", E, ref)[0]]
+        row.pair.gosuslugi.makes_way = True
+        replan(work, row)
+        work.commit()
+
+    here.emias.put("visit", visit(E, ANNA, 10), ref)
+    await here.engine.pollers[E].poll_once("visit")
+    await here.database.write(make_way)
+    await here.settles()
+    assert [write.op for write in here.gosuslugi.written("visit")] == ["create", "delete", "create"]
+    restore()
+    await audit_and_repair(here)
+    await here.settles()
+    assert visits(here, E) == [(ANNA, 10, "booked")]
+    assert await here.states("visit") == {"ambiguous": 1}

@@ -197,3 +197,29 @@ async def test_end_of_field_hold_preserves_operator_decision(here: Town, evidenc
     await here.database.write(end_hold)
     await run(here, 3)
     assert here.emias.written("policy") == []
+
+
+async def test_copy_is_replaced_only_after_emias_has_its_changes(here: Town) -> None:
+    ref = here.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
+    await run(here, 2)
+    here.emias.put("visit", visit(E, ANNA, 9), ref)
+    await run(here, 2)
+    (copy,) = here.gosuslugi.refs("visit")
+    here.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled", comment="нужна коляска"), copy)
+    await run(here, 2)
+    await resolve(here, take=E)
+    here.emias.loses_requests()
+    for side in (E, G):
+        await here.engine.deliverers[side].run_until_idle(0.0)
+    await run(here, 30)
+    assert visits(here, G) == visits(here, E) == [(ANNA, 9, "booked")]
+    assert [records(here, side, "visit")[0]["comment"] for side in BOTH] == ["нужна коляска"] * 2
+
+
+async def test_held_result_leaves_the_wrong_patient(here: Town) -> None:
+    ref = here.emias.put("result", result(ANNA, "lab"))
+    await run(here, 2)
+    here.emias.put("result", result(BORIS, "lab") | {"newClinicalMember": "1"}, ref)
+    await run(here, 3)
+    assert results(here, G) == []
+    assert (await here.states("result"))["invalid"] == 1

@@ -214,7 +214,7 @@ async def test_update_is_not_sent_to_nonexistent_id(here: Town) -> None:
 
 
 async def audit_and_repair(here: Town) -> None:
-    report = await audit(here.context, here.database, here.systems, ["visit"], lambda *_: None, pauses=(0.0,))
+    report = await audit(here.context, here.database, here.systems, ["visit"], lambda *_: None, pauses=(0, 0))
     await repair(here.context, here.database, here.systems, report.findings)
 
 

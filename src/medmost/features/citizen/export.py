@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -14,9 +14,13 @@ from medmost.features.citizen.history import Flowed
 from medmost.features.citizen.policies import Choice
 from medmost.features.citizen.receipts import Receipt
 from medmost.features.citizen.reports import OwnReport
+from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.replan import identifying_fields
+
+CLINIC_FIELDS: Final = ("organization_oid", "clinic_oid")
 
 
 class PolicyCopy(msgspec.Struct, frozen=True):
@@ -26,6 +30,7 @@ class PolicyCopy(msgspec.Struct, frozen=True):
     policies: list[Flowed]
     records: list[Flowed]
     rows: dict[int, PairRow]
+    clinics: dict[str, str]  # the names of the organizations that the records refer to, by OID
 
 
 def collect(
@@ -47,9 +52,23 @@ def collect(
                     history.describe(tx, context, policies, standing),
                     history.describe(tx, context, records, standing),
                     {row.pair.id: row for row in (*policies, *records)},
+                    _clinic_names(tx, context, [*policies, *records]),
                 )
             )
     return copies
+
+
+def _clinic_names(tx: Transaction, context: Context, rows: Iterable[PairRow]) -> dict[str, str]:
+    records = [identifying_fields(row.pair) or {} for row in rows]
+    oids = {str(fields[name]) for fields in records for name in CLINIC_FIELDS if fields.get(name)}
+    keys = [context.cipher.blind("key organization", oid) for oid in sorted(oids)]
+    ids = [id_ for found in pairs.ids_by_keys(tx, "organization", keys).values() for id_ in found]
+    clinics = (identifying_fields(row.pair) or {} for row in context.stored(tx, ids).values())
+    return {
+        str(clinic["oid"]): str(name)
+        for clinic in clinics
+        if (name := clinic.get("short_name") or clinic.get("full_name"))
+    }
 
 
 def as_json(

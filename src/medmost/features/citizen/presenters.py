@@ -13,7 +13,7 @@ import msgspec
 
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW, moscow_time
-from medmost.features.citizen.export import PolicyCopy
+from medmost.features.citizen.export import CLINIC_FIELDS, PolicyCopy
 from medmost.features.citizen.history import Flowed, PolicyHistory
 from medmost.features.citizen.policies import Choice, can_renew
 from medmost.features.citizen.receipts import Receipt
@@ -28,8 +28,9 @@ from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
 __all__ = ["TEXTS", "choices_of", "paper_of", "story_of"]
 _ISO_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d(T|$)")
+_INTERNAL_FIELDS: Final = ("doctor_snils", "doctor_post", "schedule_id")
 _INTERNAL_COLUMNS: Final = ("id", "origin", "status_id", "final")
-"""Columns of a status history that mean nothing to a reader. The JSON export includes them."""
+"""Fields and history columns that mean nothing to a reader. The JSON export includes them."""
 
 
 class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
@@ -231,16 +232,19 @@ def copy_of(copy: PolicyCopy, lang: Lang, mappings: Mapping[str, KindMapping], t
     """Return a policy and its records with translated labels, codes and dates."""
     choice, records = copy.choice, []
     for record in (*copy.policies, *copy.records):
-        fields = [
-            (
-                _title(rule, lang),
-                [_row(record.kind, rule.rows, row, lang) for row in value]
-                if rule.rows
-                else [_value(record.kind, rule, value, lang)],
-            )
-            for rule in mappings[record.kind].rule.fields
-            if (value := record.fields.get(rule.name)) not in (None, "", [])
-        ]
+        fields = []
+        for rule in mappings[record.kind].rule.fields:
+            value = record.fields.get(rule.name)
+            if value in (None, "", []) or rule.name in _INTERNAL_FIELDS:
+                continue
+            if rule.rows:
+                fields.append(
+                    (_title(rule, lang), [_row(record.kind, rule.rows, row, lang) for row in value or ()])
+                )
+            elif rule.name in CLINIC_FIELDS and value in copy.clinics:
+                fields.append((TEXTS[lang]["clinic"], [copy.clinics[value]]))
+            else:
+                fields.append((_title(rule, lang), [_value(record.kind, rule, value, lang)]))
         records.append(RecordCopy(record_of(record, lang, titles), fields))
     consent = paper_of(choice.holder, choice.number, choice.link, lang) if choice.link else None
     return CopyView(_full_name(choice.holder), consent, records)

@@ -4,23 +4,34 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from medmost.config import Person
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
 from medmost.features.citizen import presenters
 from medmost.features.citizen.history import Flowed
-from medmost.features.citizen.reports import MAX_REPORTS, WINDOW_SECONDS, decide_report, list_reports
+from medmost.features.citizen.reports import (
+    MAX_REPORTS,
+    NOT_MINE,
+    WINDOW_SECONDS,
+    decide_report,
+    list_reports,
+)
 from medmost.features.citizen.schemas import DecideReport, ListReports
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
+from medmost.features.notifications.rules import Rules
+from medmost.features.notifications.state import Event, NotifierState
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.features.pairs.service import release_pair
 from medmost.features.status.approvals import pending_attention_items
 from medmost.store import retention
+from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels.citizen_reports import Topic
 from support.documents import clinic as remd
 from support.fakes import fer_hub
@@ -40,6 +51,7 @@ from support.memory.patients import (
 )
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
+BOTH_DATABASES = pytest.mark.parametrize("scene", ["sqlite", "postgresql"], indirect=True)
 
 
 @dataclass
@@ -75,8 +87,11 @@ def clock() -> HandClock:
 
 
 @pytest.fixture
-async def scene(tmp_path: Path, clock: HandClock) -> AsyncIterator[Scene]:
-    async with town(tmp_path, clock=clock, people=True) as here:
+async def scene(request: pytest.FixtureRequest, tmp_path: Path, clock: HandClock) -> AsyncIterator[Scene]:
+    database = None
+    if getattr(request, "param", "") == "postgresql":
+        database = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
+    async with town(tmp_path, clock=clock, people=True, database=database) as here:
         await register_patients(here)
         yield Scene(here, tmp_path)
 
@@ -115,6 +130,7 @@ async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejecte
     assert await scene.pages.reports(session_of(here, BORIS)) == []
 
 
+@BOTH_DATABASES
 async def test_queued_record_is_never_sent_even_after_a_new_consent(scene: Scene) -> None:
     here = scene.here
     here.emias.put("result", result(ANNA, "d-1"))
@@ -168,6 +184,15 @@ async def test_error_report_creates_a_task_and_stops_nothing(scene: Scene) -> No
     assert "неверна".encode() not in (await scene.rows("SELECT body FROM citizen_report"))[0][0]
 
 
+def test_security_contact_gets_a_critical_notification() -> None:
+    rules, now = Rules(quiet=timedelta(0), lang="en"), datetime.now(UTC)
+    event = Event(kind="disputed", at=now, system="", object_kind="result", code=NOT_MINE)
+    _, (notice,) = rules.tick(rules.event(NotifierState(), event)[0], now)
+    assert (notice.code, notice.critical) == ("MM-NTF-DISPUTED", True)
+    assert Person(name="security", events=("patient",), least="critical").wants(notice.group)
+    assert "not theirs: 1" in notice.body
+
+
 async def test_only_a_visible_record_can_be_reported(scene: Scene) -> None:
     await add_result(scene)
     story, boris = await scene.pages.story(scene.anna, 0, "ru"), session_of(scene.here, BORIS)
@@ -192,6 +217,7 @@ async def test_reports_are_rate_limited_per_account(scene: Scene, clock: HandClo
     assert await scene.report()
 
 
+@BOTH_DATABASES
 async def test_reports_expire_unless_they_block_and_are_erased_with_the_patient(
     scene: Scene, clock: HandClock
 ) -> None:
@@ -221,10 +247,13 @@ async def test_history_shows_the_time_sent_and_the_readable_fields(scene: Scene,
     assert by_kind["result"].sent_at == sent_at
     view = presenters.record_of(by_kind["vaccination"], "ru", {})
     assert (view.state, view.when, view.what[:4], view.sent) == ("invalid", "03.02.2020", "Корь", "")
+    oid = records(here, E, "policy")[0]["clinic_oid"]
+    here.emias.put("organization", document("organization", E, oid=oid, short_name="ГП № 1"))
+    await here.settles()
     (copy,) = await scene.pages.copies(scene.anna)
     policy, *_ = presenters.copy_of(copy, "en", scene.pages.mappings, {}).records
     values = [line for _, lines in policy.fields for line in lines]
-    assert {ANNA, "Active", "Standard policy"} <= set(values)
+    assert {ANNA, "ГП № 1", "Active", "Standard policy"} <= set(values)
 
 
 @pytest.mark.parametrize("reported_when", ["signature", "registry", "registered"])

@@ -9,6 +9,7 @@ from e2e.rollout.test_audit import quietly
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
 from medmost.features.notifications.state import Event
+from medmost.store.channels import citizen_reports
 from medmost.store.controls import brakes, comparisons, drift, mapping_versions, trials
 from medmost.store.controls.comparisons import Comparison
 from medmost.store.controls.drift import Drifted
@@ -39,6 +40,7 @@ async def something_everywhere(here: Office) -> dict[str, str]:
     consent = {"text": "на бумаге"}
     link_row = {"oid": "1000000001", "policy_number": policy(1)["policyNumber"], "consent": consent}
     await here.does("link.import", rows=[link_row])
+    await here.town.database.write(lambda tx: _add_citizen_report(tx, here, pair))
     ambiguous_pair = await _add_ambiguous_policy(here)
     await waiting_document(here)
     quietly(here.town, "policy", here.town.emias.refs("policy")[0], "emias", firstName="Ульяна")
@@ -65,6 +67,24 @@ async def something_everywhere(here: Office) -> dict[str, str]:
         "/gates/{kind:str}": "/gates/policy",
         "/mappings/{kind:str}/try": "/mappings/policy/try",
     }
+
+
+def _add_citizen_report(tx: Transaction, here: Office, pair: int) -> None:
+    context = here.town.context
+    patient = pairs.by_ids(tx, context.cipher, [pair])[pair].patient_index
+    assert patient is not None
+    citizen_reports.add(
+        tx,
+        context.cipher,
+        citizen_reports.Contents("1000000001", "Указан старый телефон"),
+        pair=pair,
+        link=1,
+        kind="policy",
+        topic=citizen_reports.Topic.ERROR,
+        patient=patient,
+        author="1000000001",
+        at=context.clock.now(),
+    )
 
 
 async def _add_ambiguous_policy(here: Office) -> int:

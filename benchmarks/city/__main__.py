@@ -72,7 +72,7 @@ async def measure(folder: Path, url: str, server_pid: int, args: argparse.Namesp
             report("peak", await phases.peak())
             report("nightly_audit", await phases.audit("nightly"))
     nightly, full = results["nightly_audit"], results["full_audit"]
-    names = ("cpu_seconds", "calls", "records_downloaded")
+    names = ("cpu_seconds", "calls", "records_checked", "records_downloaded")
     report("nightly_to_full", {name: nightly[name] / full[name] for name in names})
     return results
 

@@ -146,12 +146,14 @@ class Phases:
             self._calls(),
             self._listed(),
         )
-        await self._city.command("audit", "--scope", scope)
+        finished = await self._city.command("audit", "--scope", scope)
         cpu = self._used_seconds() - before
+        checked = sum(counts["gosuslugi"] + counts["emias"] for counts in finished.result["kinds"].values())
         return {
             "seconds": time.monotonic() - started_at,
             "cpu_seconds": cpu,
-            "cpu_ms_per_record": 1000 * cpu / (self._listed() - listed),
+            "cpu_ms_per_record": 1000 * cpu / checked,
+            "records_checked": checked,
             "peak_memory_mb": self._service_memory_mb(),
             "calls": self._calls() - calls,
             "records_downloaded": self._listed() - listed,

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +15,8 @@ import orjson
 import pytest
 from benchmarks.city.installation import Installation, installed
 from benchmarks.city.population import DAY, Population, document
+from typer import BadParameter
+from typer.testing import CliRunner
 
 from medmost.app import App
 from medmost.bootstrap import open_app
@@ -24,7 +28,9 @@ from medmost.features.runs import store as runs
 from medmost.features.runs.audit import compare, sliced
 from medmost.features.runs.audit.schemas import Scope
 from medmost.features.runs.audit.service import audit_now
+from medmost.features.runs.cli import app as runs_command
 from medmost.features.runs.migration import slices as migration_slices
+from medmost.features.runs.migration.cli import print_audit
 from medmost.features.runs.migration.service import migrate
 from medmost.features.runs.schemas import Audited, AuditNow, Migrate, Migrated
 from medmost.features.runs.slices import store as slices
@@ -32,6 +38,11 @@ from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import no_progress
 from medmost.store.leader import LEASE_SECONDS
 from medmost.store.transaction import Transaction
+from medmost.systems.clock import MachineClock
+from medmost.systems.clock_skew import RemoteClock
+from medmost.systems.http.limits import request_purpose
+from medmost.terminal.output import out
+from support.console.server import office, policy
 from support.databases import FreshDatabase
 from support.memory.app import town
 
@@ -254,3 +265,38 @@ async def test_worker_takes_part_in_a_resumed_migration_and_in_an_audit(
         before = source.listed
         await app.engine.poll_once(["slot"])
         assert source.listed == before, "polling continues from the end of the list"
+
+
+async def test_page_file_and_terminal_report_when_slices_were_verified(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("MEDMOST_LANG", "en")
+    async with office(tmp_path) as here:
+        for number in range(12):
+            here.town.emias.put("policy", policy(number))
+        await here.town.settles()
+        code, result = await here.does("audit", kind="policy", scope="nightly")
+        assert (code, result["partial"]) == (0, ["policy"])
+        async with here.browser("operator") as client:
+            _, page = await client.ask("GET", "/runs/audit/1")
+        _, file = await here.does("runs.report", what="audit", id=1)
+    assert "Последняя проверка по частям" in page.decode()
+    assert "Последняя проверка по частям" in base64.b64decode(file["content"]).decode()
+    with out.capture() as printed:
+        print_audit(result)
+    assert "the oldest slice was verified" in printed.get()
+
+
+def test_list_read_by_an_audit_does_not_hide_a_clock_jump_from_polling() -> None:
+    local = MachineClock()
+    clock, now = RemoteClock(local), local.now()
+    clock.finished("slot", now, local.monotonic())
+    set_back = now - timedelta(hours=1)
+    with request_purpose("audit"):
+        clock.finished("slot", set_back, local.monotonic())
+    assert clock.backward_jump("slot", set_back) >= timedelta(hours=1)
+
+
+def test_negative_limit_of_the_run_list_is_a_usage_error() -> None:
+    result = CliRunner().invoke(runs_command, ["list", "--limit", "-1"], standalone_mode=False)
+    assert isinstance(result.exception, BadParameter)

@@ -6,6 +6,7 @@ with many unrelated rows, in a transaction that is rolled back.
 
 from __future__ import annotations
 
+import json
 import re
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -33,7 +34,6 @@ Statement = tuple[str, Sequence[Any]]
 
 def growing_tables(now: float) -> dict[str, Callable[[int], dict[str, Any]]]:
     """Return the values that make a generated row of each growing table require no routine work."""
-    entry = f'{{"act":"poll.changes","at":{now}}}'
     states = ("level", "no_consent", "no_consent", "closed")
     return {
         "pair": lambda n: {
@@ -67,7 +67,7 @@ def growing_tables(now: float) -> dict[str, Callable[[int], dict[str, Any]]]:
             "seq": n,
             "act": "poll.changes",
             "actor": None,
-            "entry": entry,
+            "entry": json.dumps({"act": "poll.changes", "at": now - 60.0 * n, "seq": n, "writer": "history"}),
         },
         "journal_pair": lambda _: {"writer": "history"},
         "journal_way": lambda _: {"writer": "history"},

@@ -140,7 +140,8 @@ async def test_world_readable_key_is_rejected(folder: Path) -> None:
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        (("frobnicate",), "есть version, init, access, run"),
+        (("frobnicate",), "Нет такой команды: frobnicate"),
+        (("stauts",), "вы имели в виду status?"),
         (("sync", "--knid", "visit"), "--knid"),
         (("sync", "--kind", "dragon"), "есть organization, policy,"),
         (("pairs", "show", "policy"), "такой записи нет"),

@@ -26,22 +26,22 @@ from support.console.users import PASSWORD, gate_with_people
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 TIMEOUT_MS = 30_000  # allows for a busy machine
-KINDS = {
-    "organization": ("full", 31, 31),
-    "schedule": ("full", 82, 82),
-    "slot": ("full", 1520, 1518),
-    "policy": ("full", 1000, 996),
-    "visit": ("roll-out:25", 1204, 1187),
-    "result": ("full", 1012, 1012),
-    "vaccination": ("shadow", 1190, 1102),
-    "request": ("double-entry", 498, 472),
+KINDS: dict[str, tuple[str, int, int, dict[str, int]]] = {
+    "organization": ("full", 31, 31, {}),
+    "schedule": ("full", 82, 82, {}),
+    "slot": ("full", 1520, 1518, {"behind": 2}),
+    "policy": ("full", 1000, 996, {"behind": 2, "conflict": 2}),
+    "visit": ("roll-out:25", 1204, 1187, {"behind": 13, "refused": 3}),
+    "result": ("full", 1012, 1011, {"invalid": 1}),
+    "vaccination": ("shadow", 1190, 1102, {}),
+    "request": ("double-entry", 498, 472, {}),
 }
 
 
-def kind_status(stage: str, pairs: int, in_sync: int) -> dict[str, Any]:
+def kind_status(stage: str, pairs: int, in_sync: int, counts: dict[str, int]) -> dict[str, Any]:
     numbers = dict.fromkeys(("invalid", "ambiguous", "quarantined", "refused", "no_consent", "foreign"), 0)
-    rest = pairs - in_sync
-    numbers |= {"behind": rest // 2, "conflict": min(2, rest), "no_consent": rest // 3}
+    numbers |= {"behind": 0, "conflict": 0} | counts
+    numbers["no_consent"] = pairs - in_sync - sum(counts.values())
     return {
         "stage": stage,
         "pairs": pairs,
@@ -67,12 +67,13 @@ class StubBackend:
         self.attention: list[Attention] = [
             {
                 "what": "conflict",
+                "code": "MM-CONFLICT",
                 "kind": "policy",
-                "key": "77************89",
+                "count": 2,
                 "since": "2026-11-23T07:00:00Z",
             },
-            {"what": "refused", "kind": "visit", "system": "emias", "code": "SIM_SLOT_TAKEN", "count": 3},
-            {"what": "invalid", "kind": "result", "system": "emias", "key": "№ 4711", "code": "unknown_code"},
+            {"what": "refused", "kind": "visit", "system": "emias", "code": "MM-REFUSED", "count": 3},
+            {"what": "invalid", "kind": "result", "system": "emias", "code": "MM-INVALID"},
         ]
 
     async def status(self) -> dict[str, Any]:
@@ -94,7 +95,7 @@ class StubBackend:
     async def run(self, request):
         """Return the menu counters, or one hour of synchronization traffic."""
         if request.operation == "counts":
-            return {"conflicts": 2, "waiting": 1, "dead": 0, "brakes": 0}
+            return {"conflicts": 2, "waiting": 4, "dead": 0, "brakes": 0}
         assert request.operation == "traffic", f"{request}: unexpected operation from the overview"
         now = int(time.time()) // 60 * 60
         waves = [math.sin(minute / 8) + math.sin(minute / 3) / 3 for minute in range(60)]

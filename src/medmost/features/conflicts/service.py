@@ -53,10 +53,10 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 MAX_REASON_LENGTH, MAX_PAGE_SIZE = 500, 1000
 DECISION_TEXTS = {
-    "gosuslugi": ("взято значение Госуслуг", "the Gosuslugi value was chosen"),
-    "emias": ("взято значение ЕМИАС", "the EMIAS value was chosen"),
+    "gosuslugi": ("выбрано значение Госуслуг", "the Gosuslugi value was chosen"),
+    "emias": ("выбрано значение ЕМИАС", "the EMIAS value was chosen"),
     "value": ("введено новое значение", "a new value was entered"),
-    "leave": ("обе стороны оставлены как есть", "both sides were left unchanged"),
+    "leave": ("оба значения оставлены без изменений", "both sides were left unchanged"),
 }
 """The Russian and English description of each type of decision."""
 

@@ -159,6 +159,7 @@ ROUTES: Final = (
     route("POST /api/v1/pairs/{pair:int}/release", pairs.ReleasePair, "work"),
     route("POST /api/v1/pairs/{pair:int}/follow", links.FollowLink, "work", body=("same",)),
     route("POST /api/v1/pairs/names", pairs.NamePairs, "work", body=("pairs",)),
+    route("POST /api/v1/pairs/describe", pairs.DescribePairs, "work", body=("pairs",)),
     route("POST /api/v1/search", pairs.FindPairs, "work", body=("policy_number",)),
     route("GET /api/v1/dead", dead.ListDead, "work", query={"kind": OneKind, "after": After} | NARROWED),
     route("GET /api/v1/dead/count", dead.CountDead, "work", query={"kind": OneKind} | NARROWED),

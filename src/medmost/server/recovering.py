@@ -23,11 +23,37 @@ from medmost.server.jobs import paused
 
 log = structlog.get_logger()
 RETRY_SECONDS: Final = 2.0
+STABLE_SECONDS: Final = 60.0
 _ALWAYS_RETRIED: Final = ("MM-STATE-CONTENDED", "MM-STATE-NAME", "MM-STATE-COMMIT", "MM-STATE-ROLLBACK")
 _RETRIED_ONCE_STARTED: Final = ("MM-STATE-SERVER", "MM-STATE-WRITE")
 """At the first start, these usually mean a wrong address, password or privilege, so the process exits."""
 Open = Callable[[Config], contextlib.AbstractAsyncContextManager[App]]
 Serve = Callable[[App, asyncio.Event], Awaitable[None]]
+
+
+class _Incident:
+    """The current database failure. Its start and its end are logged once each."""
+
+    def __init__(self) -> None:
+        self._code = ""
+        self._ending: asyncio.TimerHandle | None = None
+
+    def failed(self, error: Unusable) -> None:
+        if self._ending is not None:
+            self._ending.cancel()
+        if error.code != self._code:
+            log.error("the state database is unavailable, waiting", code=error.code, reason=error.en)
+        self._code = error.code
+
+    def reopened(self) -> None:
+        if self._code == "MM-STATE-WRITE":  # a database on a full disk opens, and fails at a later write
+            self._ending = asyncio.get_running_loop().call_later(STABLE_SECONDS, self._end)
+        elif self._code:
+            self._end()
+
+    def _end(self) -> None:
+        log.info("the state database is available again, work resumed", after=self._code)
+        self._code = ""
 
 
 async def serve_through_outages(
@@ -48,7 +74,8 @@ async def serve_through_outages(
     Raises:
         Fatal: The first start failed, or the failure is not one that waiting can fix.
     """
-    terminated, started, incident = asyncio.Event(), False, ""
+    terminated, incident = asyncio.Event(), _Incident()
+    started = waiting = False
     async with contextlib.AsyncExitStack() as outage:
         while not terminated.is_set():
             try:
@@ -59,9 +86,8 @@ async def serve_through_outages(
                     if not started:
                         terminated, started = on_signals(), True
                     await outage.aclose()
-                    if incident:
-                        log.info("the state database is available again, work resumed", after=incident)
-                        incident = ""
+                    waiting = False
+                    incident.reopened()
                     try:
                         await _serve_until(terminated, app, serve_app)
                     finally:
@@ -70,11 +96,10 @@ async def serve_through_outages(
             except Unusable as error:
                 if not _is_retried(error, on_server=config.state.on_server, started=started):
                     raise
-                if not incident and has_console:
+                if has_console and not waiting:
                     await outage.enter_async_context(_unavailable_console(config))
-                if error.code != incident:
-                    log.error("the state database is unavailable, waiting", code=error.code, reason=error.en)
-                incident = error.code
+                waiting = True
+                incident.failed(error)
             await paused(terminated, RETRY_SECONDS)
             with contextlib.suppress(MedmostError):  # the password or the key may have been rotated
                 config = load_config(config.folder, os.environ)

@@ -1,0 +1,71 @@
+"""Which database failures a server process waits out. `tests/e2e/production` causes the real ones."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from structlog.testing import capture_logs
+
+from medmost.domain.errors import Unusable
+from medmost.server import recovering
+
+
+@pytest.fixture(autouse=True)
+def _no_delay(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(recovering, "RETRY_SECONDS", 0.001)
+
+
+async def run(folder: Path, *steps: str, on_server: bool = True) -> None:
+    """Play one step per attempt: "open CODE" or "serve CODE" fails there, and "hang" gets SIGTERM."""
+    config: Any = SimpleNamespace(folder=folder, state=SimpleNamespace(on_server=on_server))
+    remaining, terminated = list(steps), asyncio.Event()
+
+    def fail_at(place: str) -> None:
+        if remaining and remaining[0].startswith(place):
+            raise Unusable(f"MM-STATE-{remaining.pop(0).split()[1]}", "", "")
+
+    @asynccontextmanager
+    async def open_app(_: Any) -> AsyncIterator[Any]:
+        fail_at("open")
+        if remaining == ["hang"]:
+            remaining.clear()
+            terminated.set()
+            await asyncio.Event().wait()
+        yield SimpleNamespace(config=config)
+
+    async def serve_app(*_: Any) -> None:
+        fail_at("serve")
+
+    await recovering.serve_through_outages(config, open_app, serve_app, lambda: terminated, has_console=False)
+    assert remaining == []
+
+
+@pytest.mark.parametrize("code", ["SERVER", "CONTENDED", "NAME", "COMMIT", "ROLLBACK"])
+async def test_outage_is_waited_out_and_logged_once(tmp_path: Path, code: str) -> None:
+    with capture_logs() as lines:
+        await run(tmp_path, f"serve {code}", f"open {code}", f"open {code}")
+    assert [line["log_level"] for line in lines] == ["error", "info"]
+
+
+async def test_full_disk_on_the_server_is_one_incident(tmp_path: Path) -> None:
+    with capture_logs() as lines:
+        await run(tmp_path, *["serve WRITE"] * 3)
+    assert [line["log_level"] for line in lines] == ["error"]
+
+
+@pytest.mark.parametrize(
+    ("step", "on_server"), [("open SERVER", True), ("serve DAMAGED", True), ("serve WRITE", False)]
+)
+async def test_permanent_failure_ends_the_process(tmp_path: Path, step: str, on_server: bool) -> None:
+    with pytest.raises(Unusable, match=step.split()[1]):
+        await run(tmp_path, step, on_server=on_server)
+
+
+async def test_signal_interrupts_reopening(tmp_path: Path) -> None:
+    await run(tmp_path, "serve SERVER", "hang")

@@ -81,7 +81,8 @@ async def test_two_workers_are_upgraded_one_at_a_time(
 ) -> None:
     old = {"PYTHONPATH": str(released_source), "PYTHONDONTWRITEBYTECODE": ""}
     with own_server("compose_postgresql", tmp_path_factory.mktemp("server")) as server:
-        async with stand(tmp_path, people=10, seed=45) as systems:
+        # The old simulator writes the configuration, so it has none of the newer settings.
+        async with stand(tmp_path, people=10, seed=45, variables=old) as systems:
             systems.environ["MEDMOST_STATE__URL"] = server["url"]
             roles = (DELIVERY_ROLES, CONSOLE_ROLES)
             olds = [worker(systems, f"old-{n}", role, alone=True, **old) for n, role in enumerate(roles)]

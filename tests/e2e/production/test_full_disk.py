@@ -1,6 +1,6 @@
-"""An SQLite database on its own small file system, which fills up.
+"""A service with a small private file system, which fills up or hides the target of a backup.
 
-`tests/disk` injects the same fault at every write.
+`tests/disk` injects a full disk at every write.
 """
 
 from __future__ import annotations
@@ -81,6 +81,26 @@ async def test_full_disk_is_reported_and_loses_nothing(tmp_path: Path, volume: t
             await load.verify()
             await answers(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)
             assert (await command(systems, "journal", "verify")).code == 0
+            unreachable = await command(systems, "backup", str(path / "copy.db"))
+            assert (unreachable.code, "MM-STATE-BACKUP" in unreachable.err) == (1, True), str(unreachable)
         finally:
             if service.running:
                 await service.stop()
+
+
+async def test_backup_reaches_a_directory_that_the_service_cannot_see(
+    tmp_path: Path, volume: tuple[Path, int]
+) -> None:
+    """The private mount has the same effect as `PrivateTmp` in the systemd unit."""
+    path, holder = volume
+    async with stand(tmp_path, people=10) as systems:
+        environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder)}
+        service = InNamespace("medmost", ["medmost.cli.main", "run"], tmp_path / "medmost.log", environ)
+        service.holder = holder
+        await service.start()
+        try:
+            await answers(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)
+            assert (await command(systems, "backup", str(path / "copy.db"))).code == 0
+        finally:
+            await service.stop()
+        assert (await command(systems, "restore", str(path / "copy.db"))).code == 0

@@ -52,7 +52,9 @@ async def test_every_kind_of_client_works_through_nginx(tmp_path: Path, nginx: d
         "MEDMOST_SYSTEMS__GOSUSLUGI__REMD__ALLOW": f'["{FEDERAL}"]',
     }
     flags = ["--console-url", nginx["url"], "--hub", "--documents"]
-    async with stand(tmp_path, people=30, arguments=flags, trusts=nginx["ca"]) as systems:
+    async with stand(
+        tmp_path, people=30, arguments=flags, variables={"SSL_CERT_FILE": nginx["ca"]}
+    ) as systems:
         systems.console, systems.environ = f"http://127.0.0.1:{nginx['upstream']}", settings
         results = (await systems.export("emias", "results")).values()
         people = [person for person in await systems.people() if person["trusted"]]

@@ -267,7 +267,7 @@ async def stand(
     life: float = 0.0,
     apart: bool = False,
     arguments: Iterable[str] = (),
-    trusts: str = "",
+    variables: Mapping[str, str] | None = None,
 ) -> AsyncIterator[Systems]:
     """A stand with a ready medmost configuration in `folder`/medmost.
 
@@ -276,7 +276,7 @@ async def stand(
         apart: each system in a process of its own with kept state, so that one can be stopped and started
         again.
         arguments: further flags of medmost-stand, such as `--token-life 5`.
-        trusts: the CA certificate of a TLS proxy through which the simulator calls medmost.
+        variables: environment variables that Python reads at startup, such as `PYTHONPATH`.
     """
     config = folder / "medmost"
     ports = {system: free_port() for system in SYSTEMS}
@@ -287,14 +287,14 @@ async def stand(
         "--gosuslugi-port", str(ports["gosuslugi"]), "--emias-port", str(ports["emias"]),
         "--write-config", str(config), "--console-url", console, *arguments,
     ]  # fmt: skip
-    environ = {**os.environ, "PYTHONUNBUFFERED": "1", **({"SSL_CERT_FILE": trusts} if trusts else {})}
+    environ = {**os.environ, "PYTHONUNBUFFERED": "1", **(variables or {})}
     processes: dict[str, Process] = {}
     if apart:
         for system in SYSTEMS:
             own = [*command_line, "--only", system, "--state", str(folder / "stand.db")]
             processes[system] = Process(f"stand {system}", own, folder / f"stand-{system}.log", environ)
     else:
-        both = Process("stand", command_line, folder / "stand.log", environ, alone=bool(trusts))
+        both = Process("stand", command_line, folder / "stand.log", environ, alone=bool(variables))
         processes = dict.fromkeys(SYSTEMS, both)
     unique = list({id(process): process for process in processes.values()}.values())
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(sock_read=60)) as session:

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+from typing import Any
+
 import pytest
+from litestar.datastructures import Headers
 from structlog.testing import capture_logs
 
+from medmost.web.guards import client_address
 from medmost.web.proxies import TrustedProxies
 
 
@@ -28,3 +33,16 @@ def test_empty_list_trusts_no_peer_and_reports_each_once() -> None:
     with capture_logs() as lines:
         assert {proxies.client_address("127.0.0.1", "10.1.2.7") for _ in range(3)} == {"127.0.0.1"}
     assert [line["setting"] for line in lines] == ["console.trusted_proxies"]
+
+
+@pytest.mark.parametrize("secure", [True, False])
+def test_trusted_proxy_is_believed_with_and_without_https(secure: bool) -> None:
+    """Otherwise, every caller behind a local proxy would pass the default allowlist as 127.0.0.1."""
+    request: Any = SimpleNamespace(
+        app=SimpleNamespace(
+            state=SimpleNamespace(proxies=TrustedProxies(), gate=SimpleNamespace(secure=secure))
+        ),
+        headers=Headers({"x-forwarded-for": "203.0.113.5"}),
+        client=SimpleNamespace(host="127.0.0.1"),
+    )
+    assert client_address(request) == "203.0.113.5"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
@@ -13,7 +14,7 @@ from rich.table import Table
 from medmost.domain.errors import Fatal
 from medmost.features.state.schemas import Backup
 from medmost.terminal.config import load_command_config
-from medmost.terminal.execute import act, finish
+from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import err, localized, out, print_localized
 from medmost.terminal.progress import show_progress
@@ -202,10 +203,20 @@ def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
     config, target = load_command_config(folder), file.resolve()
     if config.state.on_server:
         raise by_its_own_means()
-    if not config.state.path.exists():  # the operation creates the database first
-        act(folder, Backup(file=str(target)), as_json)
-    with show_progress("backup") as progress:
-        back_up(config.state.path, target, progress)
+    if config.state.path.exists():
+        with show_progress("backup") as progress:
+            back_up(config.state.path, target, progress)
+    else:  # the database has not been created yet, or only the running service can see it
+        before = target.stat() if target.exists() else None
+        perform(folder, Backup(file=str(target)))
+        if not target.exists() or (before is not None and os.path.samestat(before, target.stat())):
+            raise Fatal(
+                "MM-STATE-BACKUP",
+                f"Эта команда не видит базу {config.state.path}, а сервис записал копию в свою изолированную "
+                "файловую систему: выполните команду с тем же state.url и в том же окружении, что и сервис",
+                f"this command cannot see the database {config.state.path}, and the service wrote the backup "
+                "to its private file system: run the command with the service's state.url and environment",
+            )
     finish((0, {"file": str(target)}), as_json, at_terminal=print_confirmation)
 
 

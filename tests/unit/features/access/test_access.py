@@ -51,6 +51,7 @@ def place(tmp_path: Path) -> Installation:
         ("emias.api_key", "env:NOT_THERE", "не задана"),
         ("emias.colour", "red", "такого ответа нет"),
         ("environment", "prod", "production"),
+        ("console.public_url", "https://a.ru/medmost", "не может содержать путь"),
         ("console.port", "0", "от 1 до 65535"),
     ],
 )

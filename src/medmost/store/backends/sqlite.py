@@ -100,9 +100,11 @@ class SqliteDatabase(Database):
                 because a successful fsync cannot be trusted after a failed one.
         """
         context = copy_context()  # the journal reads the caller's context variables
-        return await asyncio.get_running_loop().run_in_executor(
-            self._writer_thread, lambda: context.run(lambda: self._named(self._transaction, work))
-        )
+
+        def run() -> T:
+            return context.run(lambda: self._named(self._transaction, work))
+
+        return await asyncio.get_running_loop().run_in_executor(self._writer_thread, run)
 
     def _transaction(self, work: Work[T]) -> T:
         connection = self._open_connection(self._writer)

@@ -126,9 +126,13 @@ def explain_difference(
 
 
 def is_replaced(kind: Kind, side: Side, ref: str, known_pair: KnownPair | None) -> bool:
-    """Return whether another record replaced this record in its pair, as when EMIAS moves a visit."""
+    """Return whether another record replaced this record in its pair, as when EMIAS moves a visit.
+
+    A replaced record in Gosuslugi was deleted, so it exists again only after a restore and is a finding.
+    """
     return (
         known_pair is not None
+        and side is Side.EMIAS
         and bool(kind.releases_key)
         and known_pair.state != PairState.CLOSED
         and known_pair.refs[side] not in (None, ref)

@@ -102,7 +102,7 @@ class SqliteDatabase(Database):
         context = copy_context()  # the journal reads the caller's context variables
 
         def run() -> T:
-            return context.run(lambda: self._named(self._transaction, work))
+            return self._named(lambda: context.run(lambda: self._transaction(work)))
 
         return await asyncio.get_running_loop().run_in_executor(self._writer_thread, run)
 

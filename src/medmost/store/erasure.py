@@ -139,7 +139,8 @@ def is_erased_document(cipher: Cipher, uid: str) -> bool:
 
 
 def _document_indexes(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> list[bytes]:
-    query = "SELECT uid FROM document WHERE state IN ('sent', 'registered') AND pair IN (?…)"
+    # The concatenation makes SQLite use the index on the pair, not the one on the state.
+    query = "SELECT uid FROM document WHERE state || '' IN ('sent', 'registered') AND pair IN (?…)"
     return [
         cipher.blind("document", uid) for (uid,) in query_in(tx, query, (), sorted(pairs_of(tx, patients)))
     ]

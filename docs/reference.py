@@ -10,6 +10,7 @@ import inspect
 import json
 import os
 import re
+import runpy
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from itertools import groupby
@@ -21,6 +22,7 @@ from unittest.mock import patch
 import msgspec
 import typer
 import yaml
+from babel.numbers import format_decimal
 
 from medmost.auth.roles import RIGHTS, Right
 from medmost.cli.command_names import ALIASES, SECTIONS
@@ -48,6 +50,8 @@ HEADERS = {
     "api": {"en": ("Request", "Description", "Parameters", "Permission"),
             "ru": ("Запрос", "Описание", "Параметры", "Право")},
     "limits": {"en": ("Input", "Limit", "If exceeded"), "ru": ("Данные", "Предел", "При превышении")},
+    "sizing": {"en": ("Insured people", "13 million", "146 million"),
+               "ru": ("Застрахованных", "13 млн", "146 млн")},
     "rights": {"en": ("Permission", "Roles"), "ru": ("Право", "Роли")},
 }  # fmt: skip
 LABELS = {
@@ -56,6 +60,20 @@ LABELS = {
     "default": {"en": "Default", "ru": "По умолчанию"},
     "public": {"en": "no sign-in", "ru": "без входа"},
 }
+SIZING_ROWS = {
+    "pairs, millions": ("Record pairs, millions", "Пар записей, млн"),
+    "changes per second in the busiest hour": ("Changes per second at peak", "Изменений в секунду в час пик"),
+    "delivery processes": ("Delivery workers", "Процессов доставки"),
+    "cores, database included": ("CPU cores, including the database", "Ядер процессора, включая СУБД"),
+    "state, GB": ("Database size, GB", "Размер базы, ГБ"),
+    "share of the rate limit in the busiest hour": (
+        "Peak load as a fraction of the rate limit",
+        "Пиковая нагрузка в долях лимита запросов",
+    ),
+    "first migration, hours": ("Initial migration, hours", "Первичная миграция, часов"),
+    "ferzl.per_minute to check every linked patient": ("Required `ferzl.per_minute`", "Требуемый `ferzl.per_minute`"),
+}
+"""The English and Russian labels of the estimates that the manual takes from deploy/sizing.py."""
 
 
 @cache
@@ -256,6 +274,19 @@ def limits(lang: str) -> str:
     return table(HEADERS["limits"][lang], rows)
 
 
+def sizing(lang: str) -> str:
+    """Return the resource estimates for Moscow and for the whole country."""
+    script = runpy.run_path(str(ROOT / "deploy/sizing.py"))
+    assumptions = script["DEFAULT_ASSUMPTIONS"] | script["measured_costs"](script["RESULTS"])
+    columns = [script["requirements"](people, assumptions) for people in (13e6, 146e6)]
+
+    def number(value: float) -> str:
+        return format_decimal(round(value, 2 if value < 10 else 0), locale=lang)
+
+    rows = [(labels[lang == "ru"], *(number(column[key]) for column in columns)) for key, labels in SIZING_ROWS.items()]
+    return table(HEADERS["sizing"][lang], rows)
+
+
 def catalog_problems() -> Iterator[str]:
     """Yield an instruction for each description that is missing from a catalog or no longer needed."""
     for name, known, form in (
@@ -275,5 +306,6 @@ TABLES = {
     "metrics": metrics,
     "api": api,
     "limits": limits,
+    "deployment": sizing,
 }
 """The function that generates the marked part of each page, by page name."""

@@ -15,7 +15,7 @@ state.people:
   en: The patient key file, relative to the configuration directory. With SQLite, it is created automatically. With PostgreSQL, [you create it](keys.md#erasing-a-patients-data)
   ru: Файл ключей пациентов (путь от каталога настроек). Для SQLite создаётся автоматически, для PostgreSQL — [вручную](keys.md#уничтожение-данных-пациента)
 state.compact:
-  en: Compress record bodies in a PostgreSQL database that an older release created. Set it after all processes have been upgraded, because that release cannot open the database afterwards. Other databases are always compressed
+  en: Compress record bodies in a PostgreSQL database that an older release created. Set it after all processes have been upgraded, because that release cannot open the database afterward. Other databases are always compressed
   ru: Сжимать содержимое записей в базе PostgreSQL, созданной более старой версией. Включайте после обновления всех процессов, так как эти версии больше не смогут открыть базу. В остальных базах сжатие включено всегда
 queue.url:
   en: 'The [queue](scaling.md#rabbitmq-and-kafka): `embedded:`, `amqp(s)://…` or `kafka(s)://…`. Can be a `file:` or `env:` reference'

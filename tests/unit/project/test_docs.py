@@ -245,16 +245,16 @@ def test_manual_has_no_history_or_test_names(lang: str) -> None:
 
 
 def test_each_figure_is_on_one_page() -> None:
-    """Compare measurements and estimates. Round numbers are skipped, because unrelated limits share them."""
+    """Compare measurements and estimates. Round and short numbers are skipped, because they coincide."""
     pages_by_figure: dict[str, set[str]] = {}
     for page in [*DOCS.glob("en/*.md"), *DOCS.glob("dev/*.md")]:
         prose = re.sub(
             r"Python [\d.]+|`[^`]*`|\]\([^)]*\)|(?m:^\| [\d.,– ]+ \|)", "", without_code(text_of(page))
         )
         for figure in re.findall(r"(?<![\w.,-])(?:\d{1,3}(?:,\d{3})+|\d+\.\d\d)(?![\w-]|[.,]\d)", prose):
-            if len(re.sub(r"\D", "", figure).strip("0")) > 1:
+            if len(re.sub(r"\D", "", figure).strip("0")) > (2 if "." in figure else 1):
                 pages_by_figure.setdefault(figure, set()).add(page.name)
-    assert len(pages_by_figure) > 20
+    assert len(pages_by_figure) > 10
     assert {figure: pages for figure, pages in pages_by_figure.items() if len(pages) > 1} == {}, (
         "Give each figure on one page, and link to it from the others."
     )

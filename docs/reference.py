@@ -71,7 +71,10 @@ SIZING_ROWS = {
         "Пиковая нагрузка в долях лимита запросов",
     ),
     "first migration, hours": ("Initial migration, hours", "Первичная миграция, часов"),
-    "ferzl.per_minute to check every linked patient": ("Required `ferzl.per_minute`", "Требуемый `ferzl.per_minute`"),
+    "ferzl.per_minute to check every linked patient": (
+        "Required `ferzl.per_minute`",
+        "Требуемый `ferzl.per_minute`",
+    ),
 }
 """The English and Russian labels of the estimates that the manual takes from deploy/sizing.py."""
 
@@ -283,7 +286,10 @@ def sizing(lang: str) -> str:
     def number(value: float) -> str:
         return format_decimal(round(value, 2 if value < 10 else 0), locale=lang)
 
-    rows = [(labels[lang == "ru"], *(number(column[key]) for column in columns)) for key, labels in SIZING_ROWS.items()]
+    rows = [
+        (labels[lang == "ru"], *(number(column[key]) for column in columns))
+        for key, labels in SIZING_ROWS.items()
+    ]
     return table(HEADERS["sizing"][lang], rows)
 
 

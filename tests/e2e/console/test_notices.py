@@ -37,6 +37,7 @@ class NotifierHarness:
     """A notifier with a fake clock, in-memory storage and a record of the sent messages."""
 
     def __init__(self, contacts: Contacts = DUTY, **settings: Any) -> None:
+        self.failed_attempts = 0
         self.contacts, self.settings = contacts, settings
         self.now = START
         self.stored: bytes | None = None
@@ -75,6 +76,7 @@ class NotifierHarness:
 
     async def send(self, url: str, title: str, body: str) -> bool:
         if url in self.failing_urls:
+            self.failed_attempts += 1
             raise OSError(f"cannot reach {url}")
         self.sent.append((url, title, body))
         return True
@@ -290,7 +292,7 @@ async def test_failed_notification_is_retried_until_delivered() -> None:
         await harness.advance(120)
     assert harness.sent == []
     failures = [line for line in logs if line["event"] == "notification not delivered"]
-    assert [line["tries"] for line in failures] == [1, 2, 3]
+    assert (harness.failed_attempts, len(failures)) == (3, 1)
     assert "duty://one" not in str(logs)
     harness.restart()
     harness.failing_urls = set()

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, cast
 
 import aiohttp.web
+import msgspec
 import orjson
 import pytest
 import structlog
@@ -122,6 +123,13 @@ async def test_rejection_is_parsed_in_system_format(side, status, code, kind) ->
     if isinstance(error, Refused):
         assert (error.said, error.reason) == (code, "Время занято")
         assert error.field == ("startTime" if side is Side.EMIAS else None)
+
+
+async def test_rejection_with_a_truncated_body_is_retried_first(side) -> None:
+    response = answer(409, said(side, "slot_taken"))
+    error = await error_of(system(side, Script(msgspec.structs.replace(response, body=response.body[:-5]))))
+    assert isinstance(error, Transient)
+    assert isinstance(error.refusal, Refused)
 
 
 @pytest.mark.parametrize("status", [500, 502, 503, 504, 408])

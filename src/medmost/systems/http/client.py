@@ -15,7 +15,7 @@ from urllib.parse import quote, urljoin
 import msgspec
 import orjson
 
-from medmost.domain.errors import MedmostError, Transient
+from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.domain.rate_limits import Breaker
 from medmost.domain.record import Side
 from medmost.systems import error_mapping
@@ -329,6 +329,9 @@ class HttpClient:
         if call.operation == "auth" and status in (400, 401, 403):
             return error_mapping.credentials_error(self.side, complaint)
         error = error_mapping.error_for_status(self.side, status, complaint, wait)
+        # A cut-off body hides the reason, which may be temporary, so the rejection is retried first.
+        if isinstance(error, Refused) and body is None and response.body.lstrip().startswith(b'{"'):
+            return error_mapping.retry_later_error(self.side, wait, error)
         if response.status == 429 and isinstance(error, Transient):
             self.gate.back_off(call.operation, wait)
         return error

@@ -47,24 +47,30 @@ def _parser() -> argparse.ArgumentParser:
     add("--emias-port", type=port, default=8802, help="порт ЕМИАС, 0 — любой свободный (8802)")
     add("--only", choices=("gosuslugi", "emias"), help="запустить только одну из систем")
     add("--host", default="127.0.0.1", help="адрес, на котором слушать (127.0.0.1)")
-    add("--people", type=_whole(10, 1_000_000), default=1000, help="сколько людей в мире (1000)")
-    add("--seed", type=_whole(-(2**63), 2**63), default=1, help="зерно мира (1)")
+    add("--people", type=_whole(10, 1_000_000), default=1000, help="число вымышленных жителей (1000)")
+    add("--seed", type=_whole(-(2**63), 2**63), default=1, help="начальное значение генератора (1)")
     add(
         "--life",
         type=lambda text: _number(text, 0, 1000, float),
         default=0.0,
-        help="действий людей в секунду (0)",
+        help="действий пользователей в секунду (0)",
     )
     add("--limit", type=_whole(1, 10**9), default=60_000, help="обращений к Госуслугам в минуту (60000)")
-    add("--token-life", type=_whole(1, 86_400), default=3600, help="срок маркеров доступа, секунд (3600)")
+    add("--token-life", type=_whole(1, 86_400), default=3600, help="срок действия токенов, секунд (3600)")
     add("--state", type=Path, help="файл или папка, где стенд хранит состояние между запусками")
     add("--collections", type=Path, metavar="DIR", help="папка с файлами дополнительных коллекций")
-    add("--ambiguous", action="store_true", help="посеять полисы, под номером которых в системах разные люди")
+    add(
+        "--ambiguous",
+        action="store_true",
+        help="сгенерировать полисы, которые в двух системах принадлежат разным пациентам",
+    )
     add(
         "--write-config", type=Path, metavar="DIR", help="записать готовую настройку medmost для этого стенда"
     )
     add(
-        "--empty", action="store_true", help="люди есть, но ни одна система не зарегистрирована: путь новичка"
+        "--empty",
+        action="store_true",
+        help="не регистрировать системы, чтобы пройти подключение с самого начала",
     )
     add(
         "--legacy-rsa",
@@ -89,7 +95,7 @@ def _parser() -> argparse.ArgumentParser:
         help="настроить medmost так, чтобы статусы заявлений шли событиями через СМЭВ 3 стенда",
     )
     add("--ferzl", action="store_true", help="настроить medmost так, чтобы он сверял полисы с ФЕРЗЛ стенда")
-    add("--console-url", default="http://127.0.0.1:8800", help="адрес пульта medmost")
+    add("--console-url", default="http://127.0.0.1:8800", help="адрес веб-консоли medmost")
     return parser
 
 

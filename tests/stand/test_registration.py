@@ -218,7 +218,7 @@ async def test_developer_portal_supports_the_full_registration(
         page = await visitor.send(
             page, "/developer/systems", redirect_uris="http://127.0.0.1:9/back", scopes="openid"
         )
-        assert "без него маркеры не выдаются" in page.text
+        assert "без него токены не выдаются" in page.text
         page = await visitor.send(page, "/OUR_MIS/certificate", certificate=certificate)
         page = await visitor.send(page, "/OUR_MIS/keys")
         key = page.html.partition("data-api-key>")[2].partition("<")[0]

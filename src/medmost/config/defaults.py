@@ -22,8 +22,8 @@ _MAIN_TEMPLATE: Final = """\
 # medmost settings. Environment variables override this file: MEDMOST_POLL__MIN=60
 
 [state]
-url = "sqlite:///state.db"        # файл состояния рядом с этим файлом / the state database, next to this file
-key = "file:medmost.key"          # ключ шифрования; без него состояние не прочитать: храните копию отдельно
+url = "sqlite:///state.db"        # база данных рядом с этим файлом / the state database, next to this file
+key = "file:medmost.key"          # ключ шифрования; без него базу данных не прочитать: храните копию отдельно
 
 [queue]
 url = "embedded:"
@@ -54,7 +54,7 @@ policy_basis = ""                 # основание передачи свед
 [notices]
 quiet = 15                        # секунд тишины до уведомления о сбое / seconds before an outage is reported
 lang = "ru"                       # ru | en
-# hosts = ["api.telegram.org"]    # куда можно из пульта / hosts allowed in addresses entered in the console; default: any
+# hosts = ["api.telegram.org"]    # узлы, разрешённые в веб-консоли / hosts allowed in addresses entered in the console; default: any
 
 [deliver]
 in_flight = 64                    # одновременных записей в одну систему / concurrent writes per system

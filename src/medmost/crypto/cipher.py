@@ -156,7 +156,7 @@ class Cipher:
         if len(master) != 32:
             raise Fatal(
                 "MM-KEY-FORMAT",
-                "Ключ шифрования состояния должен быть 32 байтами в base64: "
+                "Ключ шифрования базы данных должен содержать 32 байта в base64: "
                 "создайте его командой medmost init",
                 "the encryption key must be 32 bytes in base64: create one with medmost init",
             )
@@ -230,7 +230,7 @@ class Cipher:
         if blob[:1] not in (FORMAT_DATA_KEY, FORMAT_PATIENT_KEY) or key is None:
             raise Fatal(
                 "MM-KEY-OTHER",
-                "Запись состояния зашифрована другим ключом: проверьте state.key",
+                "Запись в базе данных зашифрована другим ключом: проверьте state.key",
                 "a record in the state database is encrypted with another key: check state.key",
             )
         try:
@@ -239,7 +239,7 @@ class Cipher:
         except (InvalidTag, ValueError) as error:  # ValueError: the blob is too short to contain a nonce
             raise Fatal(
                 "MM-STATE-DAMAGED",
-                f"Запись {table} {row} в базе состояния повреждена или перенесена из другой строки",
+                f"Запись {table} {row} в базе данных повреждена или перенесена из другой строки",
                 f"record {table} {row} in the state database is damaged or was moved from another row",
             ) from error
 

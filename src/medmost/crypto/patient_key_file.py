@@ -183,6 +183,6 @@ def _not_writable(path: Path, error: OSError) -> Fatal:
 def patient_keys_error(ru: str, en: str) -> Fatal:
     return Fatal(
         "MM-KEY-PEOPLE",
-        f"Нет ключей пациентов: {ru}. Верните файл из его копии",
+        f"Нет ключей пациентов: {ru}. Восстановите файл из резервной копии",
         f"the patient keys are unavailable: {en}. Restore the file from its backup",
     )

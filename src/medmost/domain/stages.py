@@ -38,14 +38,14 @@ class Stage(StrEnum):
     DOUBLE_ENTRY = (
         "double-entry",
         0,
-        "люди вводят записи в обе системы, medmost сравнивает свою запись с их",
-        "people enter the records in both systems, and medmost compares what it would have written",
+        "сотрудники вводят записи в обе системы, medmost сравнивает их со своим результатом",
+        "staff enter records in both systems, and medmost compares them with what it would have written",
     )
     SHADOW = (
         "shadow",
         0,
-        "medmost показывает, что написал бы, и люди проверяют это",
-        "medmost shows what it would write, and people look at it",
+        "medmost показывает, что записал бы, а операторы проверяют результат",
+        "medmost shows what it would write, and operators review it",
     )
     ROLL_OUT_1 = ("roll-out:1", 1, "medmost пишет 1 %", "medmost writes 1 %")
     ROLL_OUT_5 = ("roll-out:5", 5, "medmost пишет 5 %", "medmost writes 5 %")

@@ -36,32 +36,32 @@ class PairState(DescribedEnum):
 
     LEVEL = (
         "level",
-        "обе стороны показывают одно и то же — пока одна из них не изменится",
+        "данные в обеих системах совпадают — пока запись не изменится в одной из них",
         "both sides are in sync, until one of them changes",
     )
     BEHIND = (
         "behind",
-        "одной стороне чего-то не хватает — пока её доставка не дойдёт",
+        "данные в одной из систем устарели — пока изменение не будет доставлено",
         "one side is out of date, until its delivery succeeds",
     )
     CONFLICT = (
         "conflict",
-        "обе стороны изменили одно поле — пока человек не выберет значение или стороны не сойдутся сами",
+        "поле изменено в обеих системах — пока оператор не выберет значение или значения не совпадут",
         "both sides changed the same field, until an operator chooses a value or the values become equal",
     )
     INVALID = (
         "invalid",
-        "запись не подходит к таблице полей — пока не исправят запись или таблицу",
+        "запись не соответствует сопоставлению полей — пока не исправят запись или сопоставление",
         "a record does not match its field mapping, until the record or the mapping is fixed",
     )
     AMBIGUOUS = (
         "ambiguous",
-        "неясно, какие записи относятся друг к другу — пока человек не посмотрит; причина стоит в `hold`",
+        "записи не удалось однозначно связать — пока их не проверит оператор; причина указана в `hold`",
         "it is unclear which records belong together, until an operator reviews them; see `hold`",
     )
     QUARANTINED = (
         "quarantined",
-        "система показала запись другого пациента — пока она не покажет верную и человек не снимет задержку",
+        "система вернула запись другого пациента — пока она не вернёт верную и оператор не снимет блокировку",
         (
             "a system returned another patient's record, until it returns the correct one and an "
             "operator releases the pair"
@@ -69,22 +69,22 @@ class PairState(DescribedEnum):
     )
     REFUSED = (
         "refused",
-        "система отказала окончательно — пока запись не изменится или человек не снимет задержку",
+        "система окончательно отклонила запрос — пока запись не изменится или оператор не снимет блокировку",
         "a system rejected a write permanently, until the record changes or an operator releases the pair",
     )
     NO_CONSENT = (
         "no_consent",
-        "полис не подключён, ничего не передаётся — пока человек не подключит его",
+        "данные не передаются — пока полис пациента не будет подключён",
         "nothing is synchronized, until the patient's policy is linked",
     )
     FOREIGN = (
         "foreign",
-        "запись есть только у стороны, которая лишь принимает — пока она не появится и у другой",
+        "запись есть только в системе-получателе — пока она не появится в системе-источнике",
         "the record exists only on the receiving side, until it also exists on the other side",
     )
     CLOSED = (
         "closed",
-        "записи нет ни у одной стороны; пара закончена навсегда",
+        "записи больше нет ни в одной системе; пара окончательно закрыта",
         "the record no longer exists on either side; the pair is permanently closed",
     )
 
@@ -94,20 +94,17 @@ class Hold(DescribedEnum):
 
     DUPLICATE = (
         "duplicate",
-        "тот же ключ есть у другой пары — пока одна из них не отдаст его или человек не решит",
+        "тот же ключ есть у другой пары — пока одна из них не освободит его или оператор не примет решение",
         "another pair has the same key, until one of them releases it or an operator decides",
     )
     SURPLUS = (
         "surplus",
-        "у одной стороны две записи этой пары — пока лишнюю не удалят и человек не снимет задержку",
+        "в одной системе две записи этой пары — пока лишнюю не удалят и оператор не снимет блокировку",
         "one side has two records for this pair, until one is deleted and an operator releases the pair",
     )
     QUARANTINED = (
         "quarantined",
-        (
-            "одна из записей показала другого пациента — пока система не покажет верного и человек "
-            "не снимет задержку"
-        ),
+        ("в одной из записей указан другой пациент — пока её не исправят и оператор не снимет блокировку"),
         (
             "one of the records identified another patient, until it is corrected and an operator "
             "releases the pair"
@@ -115,12 +112,12 @@ class Hold(DescribedEnum):
     )
     IDENTITY = (
         "identity",
-        "под одним номером полиса, возможно, два человека — пока запись не исправят или человек не решит",
+        "у двух пациентов, возможно, один номер полиса — до исправления записи или решения оператора",
         "two patients may share one policy number, until the record is corrected or an operator decides",
     )
     REASSIGNED = (
         "reassigned",
-        "запись теперь принадлежит другому пациенту — пока прежнюю копию не уберут",
+        "запись теперь принадлежит другому пациенту — пока её прежняя копия не будет удалена",
         "the record was reassigned to another patient, until the previous copy is deleted",
     )
 
@@ -130,13 +127,13 @@ class Presence(DescribedEnum):
 
     NEVER = (
         "never",
-        "сторона её ещё не показывала — пока не покажет или medmost не создаст",
+        "система ещё не возвращала запись — пока не вернёт или medmost её не создаст",
         "the side has never returned the record, until it does or medmost creates it",
     )
-    HERE = ("here", "запись там есть — пока её не удалят", "the record exists, until it is deleted")
+    HERE = ("here", "запись существует — пока её не удалят", "the record exists, until it is deleted")
     GONE = (
         "gone",
-        "запись там удалили — пока не появится новая на её месте",
+        "запись удалена — пока её не заменит новая",
         "the record was deleted, until a new one replaces it",
     )
 
@@ -144,7 +141,7 @@ class Presence(DescribedEnum):
 class DeliveryState(DescribedEnum):
     """The state of a delivery, the outbox entry that marks one side of a pair as out of date."""
 
-    DUE = ("due", "пора отправлять — пока до неё не дойдёт очередь", "it is queued, until a worker sends it")
+    DUE = ("due", "в очереди — пока обработчик её не отправит", "it is queued, until a worker sends it")
     IN_FLIGHT = (
         "in_flight",
         "запрос в пути — до ответа или до конца аренды",
@@ -162,7 +159,7 @@ class DeliveryState(DescribedEnum):
     )
     DEAD = (
         "dead",
-        "72 часа не удавалось — пока запись не изменится или человек не повторит",
+        "не доставлено за 72 часа — пока запись не изменится или оператор не повторит отправку",
         "it has been failing for 72 hours, until the record changes or an operator retries it",
     )
 
@@ -172,7 +169,7 @@ class DocumentState(DescribedEnum):
 
     UNSIGNED = (
         "unsigned",
-        "ждёт подписи врача — пока её не принесут или запись не изменится",
+        "ждёт подписи врача — пока документ не подпишут или запись не изменится",
         "it is waiting for the doctor's signature, until it is signed or the record changes",
     )
     SIGNED = (
@@ -182,7 +179,7 @@ class DocumentState(DescribedEnum):
     )
     SENT = (
         "sent",
-        "РЭМД о нём знает — пока не ответит, зарегистрирован ли он",
+        "получен РЭМД — пока не придёт результат регистрации",
         "РЭМД has received it, until РЭМД reports whether it is registered",
     )
     REGISTERED = ("registered", "зарегистрирован в РЭМД — навсегда", "it is permanently registered in РЭМД")
@@ -196,7 +193,7 @@ class DocumentState(DescribedEnum):
 class SendResult(DescribedEnum):
     """The result of one outbound request."""
 
-    OK = ("ok", "система сделала, что просили", "the request succeeded")
+    OK = ("ok", "запрос выполнен", "the request succeeded")
     SEEN = (
         "seen",
         "запись прочитана вместо повторной отправки",

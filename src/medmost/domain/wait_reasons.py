@@ -20,7 +20,7 @@ class WaitReason(DescribedEnum):
     )
     STAGE = (
         "stage",
-        "доля этого этапа ещё не дошла до пациента",
+        "пациент ещё не входит в долю текущего этапа запуска",
         "the rollout share of this stage does not include the patient yet",
     )
     FIRST_READING = (
@@ -36,12 +36,12 @@ class WaitReason(DescribedEnum):
     HOUR = ("slot", "время приёма ещё занято", "the appointment slot is still taken")
     HELD_FIELD = (
         "drift",
-        "поле типа данных удержано, пока система его не показывает",
+        "передача поля приостановлена, так как система его не возвращает",
         "a field is on hold because the system does not return it",
     )
     UNDO = (
         "undo",
-        "решение человека ещё можно отменить",
+        "решение оператора ещё можно отменить",
         "an operator's decision can still be undone",
     )
     UNREACHABLE = ("unreachable", "система не отвечает", "the system is not responding")
@@ -65,10 +65,10 @@ class WaitReason(DescribedEnum):
         "ответ пришёл слишком поздно, состояние проверяется",
         "the response arrived too late, so the result is being verified",
     )
-    OTHER = ("other", "система показала другую запись", "the system returned another record")
+    OTHER = ("other", "система вернула другую запись", "the system returned another record")
     MISSING = (
         "missing",
-        "система не знает записи, которую показывала раньше",
+        "система не находит запись, которую возвращала раньше",
         "the system cannot find a record that it previously returned",
     )
     BOUND = (
@@ -78,7 +78,7 @@ class WaitReason(DescribedEnum):
     )
     UNREADABLE = (
         "unreadable",
-        "запись в системе не подходит к соответствию полей",
+        "запись в системе не соответствует сопоставлению полей",
         "the record in the system does not match its field mapping",
     )
     SIGNATURE = ("signature", "документ ждёт подписи", "the document is waiting for a signature")

@@ -194,5 +194,7 @@ def _with_format(field: Rule, amendment: Amendment) -> Rule:
 
 def _amendment_error(ru: str, en: str) -> Fatal:
     return Fatal(
-        "MM-MAP-AMEND", f"Таблицу полей так не изменить: {ru}", f"the mapping cannot change so: {en}"
+        "MM-MAP-AMEND",
+        f"Недопустимое изменение сопоставления полей: {ru}",
+        f"invalid change to the field mapping: {en}",
     )

@@ -28,7 +28,7 @@ def connection_failed(broker: str, error: BaseException) -> Transient:
 def broker_unavailable(broker: str, reason: str) -> Transient:
     return Transient(
         "MM-QUEUE-LOST",
-        f"{broker} не отвечает ({reason}): доставка идёт прямо из базы состояния, ничего не теряется",
+        f"{broker} не отвечает ({reason}): доставка идёт напрямую из базы данных, ничего не теряется",
         f"{broker} is unavailable ({reason}): deliveries are read directly from the state database, "
         "and no data is lost",
     )
@@ -38,7 +38,7 @@ def access_denied(broker: str) -> Transient:
     return Transient(
         "MM-QUEUE-ACCESS",
         f"{broker} не принимает имя или пароль: проверьте queue.url; "
-        "пока доставка идёт прямо из базы состояния",
+        "пока доставка идёт напрямую из базы данных",
         f"{broker} rejected the username or password: check queue.url; "
         "until then, deliveries are read directly from the state database",
     )
@@ -57,7 +57,7 @@ def permission_denied(broker: str, permission: str) -> Transient:
 def queue_full(broker: str) -> Transient:
     return Transient(
         "MM-QUEUE-FULL",
-        f"{broker} переполнен и не принимает сообщения: доставка идёт прямо из базы состояния",
+        f"{broker} переполнен и не принимает сообщения: доставка идёт напрямую из базы данных",
         f"{broker} is full and is rejecting messages: deliveries are read directly from the state database",
     )
 

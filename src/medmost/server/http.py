@@ -120,7 +120,7 @@ def _listen(host: str, port: int) -> socket.socket:
         listener.close()
         raise Fatal(
             "MM-WEB-PORT",
-            f"адрес {host}:{port} для пульта занять не удалось ({error.strerror}): "
+            f"адрес {host}:{port} для веб-консоли занять не удалось ({error.strerror}): "
             "задайте другой console.port",
             f"the console cannot listen on {host}:{port} ({error.strerror}): set another console.port",
         ) from error

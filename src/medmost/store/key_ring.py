@@ -159,13 +159,13 @@ def _decrypt_keys(master_key: MasterKey, body: bytes) -> DataKeys:
     except ValueError as error:  # this includes msgspec's decoding errors
         if isinstance(master_key, ServiceKey):  # a key that is recreated in the service has the same name
             raise wrong_key_error() from error
-        ru, en = "Ключи данных в базе состояния повреждены", "the data keys in the state database are damaged"
+        ru, en = "Ключи данных в базе данных повреждены", "the data keys in the state database are damaged"
         raise Fatal("MM-STATE-DAMAGED", ru, en) from error
 
 
 def wrong_key_error() -> Fatal:
     return Fatal(
         "MM-KEY-OTHER",
-        "База состояния зашифрована другим ключом: верните прежний файл ключа (state.key)",
+        "База данных зашифрована другим ключом: верните прежний файл ключа (state.key)",
         "the state database is encrypted with another key: restore the previous key file (state.key)",
     )

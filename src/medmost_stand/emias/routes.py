@@ -39,8 +39,8 @@ def auth_routes(auth: EmiasAuth) -> list[Route]:
             "client_secret": {"type": "string"},
         },
     }
-    responses = {200: "Маркер", 400: "Неверный запрос", 401: "Неверные учётные данные"}
-    summary = "Маркер доступа по client_credentials (форма, JSON или Basic)"
+    responses = {200: "Токен", 400: "Неверный запрос", 401: "Неверные учётные данные"}
+    summary = "Токен доступа по client_credentials (форма, JSON или Basic)"
     error = {"type": "object", "required": ["error"], "properties": {"error": {"type": ["string", "object"]}}}
     # Errors follow RFC 6749 §5.2, but a body that is not valid JSON gets the EMIAS error object.
     schemas = dict.fromkeys((400, 401), error)

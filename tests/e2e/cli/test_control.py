@@ -56,7 +56,7 @@ async def test_commands_are_forwarded_to_running_process(systems: Systems) -> No
         second = await command(systems, "run")
         assert second.code == 2, str(second)
         assert "MM-STATE-BUSY" in second.err
-        assert "уже открыто" in second.err
+        assert "уже открыта" in second.err
         assert len(second.err.strip().splitlines()) == 1
         assert (await running.status())["healthy"] is True  # the first process is unaffected
         assert (await ask(systems, "stage.show"))["policy"]["stage"] == "full"

@@ -23,8 +23,8 @@ def test_error_reports_upgrade_in_progress(tmp_path: Path) -> None:
     lock = StateLock(state)
     lock.take()
     with updating(state):
-        assert "updating this state" in lock_error(state)
-    assert "stop it or talk to it" in lock_error(state)
+        assert "upgrading the database" in lock_error(state)
+    assert "stop it or send the command to it" in lock_error(state)
     lock.release()
     StateLock(state).take()
 
@@ -34,7 +34,7 @@ def test_marker_of_killed_upgrade_is_cleared(tmp_path: Path) -> None:
     (tmp_path / "state.db.lock").write_bytes(UPDATES)
     lock = StateLock(state)
     lock.take()
-    assert "stop it or talk to it" in lock_error(state)
+    assert "stop it or send the command to it" in lock_error(state)
     lock.release()
 
 

@@ -112,8 +112,8 @@ def test_shipped_file_is_valid_and_named_after_its_system(name: str) -> None:
 def test_system_limitations_are_reported_with_consequences() -> None:
     messages = [en for _, en in limits_of(shipped("fhir-r4"))]
     assert (
-        "The system does not keep the data types request: they are neither read nor carried, in no direction."
-        in messages
+        "The system does not keep the data types request: "
+        "they are neither read nor transferred in either direction." in messages
     )
     assert any("is overwritten" in sentence for sentence in messages)
     assert [*limits_of(shipped("emias")), *limits_of(shipped("gosuslugi"))] == []

@@ -19,7 +19,7 @@ WORDS = {
         "title": "Протокол испытаний medmost", "passed": "Испытания пройдены",
         "failed": "Испытания не пройдены",
         "when": "Проведены", "where": "Среда", "version": "Версия medmost",
-        "mapping": "Отпечаток таблиц полей",
+        "mapping": "Хеш сопоставления полей",
         "tag": "Метка прогона", "id": "№", "requirement": "Требование", "method": "Метод",
         "expected": "Ожидается",
         "result": "Результат", "seconds": "с", "holds": "выполнено", "fails": "не выполнено",
@@ -31,10 +31,11 @@ WORDS = {
         "documents": "Требования к программной документации", "means": "Средства и порядок испытаний",
         "methods": "Методы испытаний и результаты",
         "object_text": "medmost — обмен записями между Госуслугами и ЕМИАС.",
-        "purpose_text": "Убедиться, что записи переходят между системами целыми, "
+        "purpose_text": "Убедиться, что записи передаются между системами без искажений, "
                         "по одному разу и только с согласия.",
         "requirements_text": "Перечислены под своими номерами в разделе 6; всего:",
-        "documents_text": "Руководство и таблицы полей отвечают испытанной версии (medmost mapping docs).",
+        "documents_text": "Руководство и сопоставление полей соответствуют испытанной версии "
+                          "(medmost mapping docs).",
         "means_text": "Команда medmost accept на указанных адресах. "
                       "Испытательные записи вносятся по порядку номеров и "
                       "затем удаляются; невыполненное требование не останавливает следующих.",
@@ -55,10 +56,10 @@ WORDS = {
         "documents": "Requirements for the documentation", "means": "Means and order of the tests",
         "methods": "Methods of the tests and results",
         "object_text": "medmost: the exchange of records between Gosuslugi and EMIAS.",
-        "purpose_text": "To make sure that records cross between the systems whole, once, "
+        "purpose_text": "To verify that records are transferred intact, exactly once "
                         "and only with consent.",
         "requirements_text": "Listed under their numbers in section 6; in all:",
-        "documents_text": "Manual and tables of fields are those of the version tested (medmost "
+        "documents_text": "The manual and field mappings match the tested version (medmost "
                           "mapping docs).",
         "means_text": "The command medmost accept at the addresses named. "
                       "Test records are entered in the order of "

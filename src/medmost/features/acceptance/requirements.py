@@ -135,7 +135,7 @@ async def _listed(rig: Workbench) -> list[FailureText]:
                 failures.append(
                     (
                         f"{kind}: список изменений {side} неполон",
-                        f"{kind}: the list of changes at {side} lacks records",
+                        f"{kind}: the list of changes in {side} is incomplete",
                     )
                 )
     return failures
@@ -152,7 +152,7 @@ async def _put_back(rig: Workbench) -> list[FailureText]:
 async def _nothing_twice(rig: Workbench) -> list[FailureText]:
     failures = []
     if writes := await rig.level() + await rig.level():
-        failures.append((f"при равных записях отправлено {writes}", f"{writes} writes though all was level"))
+        failures.append((f"при равных записях отправлено {writes}", f"{writes} writes for records in sync"))
     for side, system in rig.systems.items():
         counts: dict[tuple[str, str], int] = {}
         for kind, ref in system.made:
@@ -204,7 +204,7 @@ def refuses(side: Side) -> CheckFunction:
             if refused.said and refused.reason.strip():
                 return []
             return [(f"{side}: отказ без кода или слов", f"{side}: refused without a code or words")]
-        return [(f"{side}: неполная запись принята", f"{side}: a record that lacks fields was taken")]
+        return [(f"{side}: неполная запись принята", f"{side}: an incomplete record was accepted")]
 
     return act
 
@@ -240,8 +240,8 @@ async def _conflict(rig: Workbench) -> list[FailureText]:
     if writes or not states.get("conflict"):
         return [
             (
-                "policy: противоречие не остановлено для человека",
-                "policy: a conflict was not held for a person",
+                "policy: конфликт не передан оператору на проверку",
+                "policy: a conflict was not held for review",
             )
         ]
     return []
@@ -290,12 +290,13 @@ async def carry_out(requirement: Requirement, rig: Workbench) -> list[FailureTex
     """Test one requirement and return its failures, including errors raised by a system or a test step."""
     if rig.silent:
         return [
-            (f"не испытано: {side} не отвечает", f"not tried: {side} does not answer") for side in rig.silent
+            (f"не испытано: {side} не отвечает", f"not tried: {side} is not responding")
+            for side in rig.silent
         ]
     started = time.monotonic()
     if rig.waited > LONGEST or started - rig.began > WHOLE:
         return [
-            ("не испытано: системы отвечают слишком медленно", "not tried: the systems answer too slowly")
+            ("не испытано: системы отвечают слишком медленно", "not tried: the systems respond too slowly")
         ]
     try:
         return await requirement.act(rig)

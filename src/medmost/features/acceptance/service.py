@@ -66,7 +66,7 @@ async def _may_write(app: App, kind: str, *, consent: bool) -> None:
         raise Fatal(
             "MM-SYSTEM-TRY",
             f"medmost работает и сам перенёс бы пробную запись: сначала medmost pause {kind}",
-            f"medmost is running and would carry the test record itself: medmost pause {kind} first",
+            f"medmost is running and would send the test record itself: medmost pause {kind} first",
         )
 
 
@@ -83,7 +83,7 @@ async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -
             raise Fatal(
                 "MM-ACPT-RUNNING",
                 f"medmost работает и сам перенёс бы испытательные записи ({kinds}): сначала medmost pause",
-                f"medmost is running and would carry the test records itself ({kinds}): medmost pause first",
+                f"medmost is running and would send the test records itself ({kinds}): medmost pause first",
             )
     protocol = await accept(app.context, app.systems, read_only=request.read_only, progress=progress)
     failed = [result.id for result in protocol.tried if not result.passed]

@@ -174,12 +174,12 @@ QUESTIONS: Final = (
     _question("emias.api_key", "Ключ API ЕМИАС", "EMIAS' API key", _text, secret=True),
     _question(
         "console.public_url",
-        "Адрес пульта, видный обеим системам",
+        "Адрес веб-консоли, доступный обеим системам",
         "Console URL that both systems can reach",
         _console_address,
         optional=True,
     ),
-    _question("console.port", "Порт пульта", "The console's port", _port, optional=True),
+    _question("console.port", "Порт веб-консоли", "The console's port", _port, optional=True),
     _question(
         "legal.operator",
         "Наименование и адрес оператора, как их назовёт согласие граждан",

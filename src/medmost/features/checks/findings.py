@@ -13,7 +13,7 @@ from medmost.features.checks.schemas import CheckFinding, Severity
 ADVICE: Final[dict[str, tuple[str, str]]] = {
     "UNREACHABLE": (
         (
-            "по этому адресу никто не отвечает: проверьте base_url в systems.toml, сеть, "
+            "по этому адресу нет ответа: проверьте base_url в systems.toml, сеть, "
             "VPN и плановые работы системы"
         ),
         (
@@ -22,11 +22,11 @@ ADVICE: Final[dict[str, tuple[str, str]]] = {
         ),
     ),
     "HTTPS": (
-        "причина названа; base_url, ca и proxy этой системы стоят в systems.toml",
+        "причина указана выше; проверьте base_url, ca и proxy этой системы в systems.toml",
         "see the reason above, and check this system's base_url, ca and proxy in systems.toml",
     ),
     "PROXY": (
-        "proxy и proxy_password этой системы стоят в systems.toml; адрес открывает тот, кто ведёт прокси",
+        "проверьте proxy и proxy_password в systems.toml или попросите администратора прокси разрешить адрес",
         "check proxy and proxy_password in systems.toml, or ask the proxy administrator to allow the address",
     ),
     "ANSWER": (
@@ -69,7 +69,7 @@ ADVICE: Final[dict[str, tuple[str, str]]] = {
     ),
     "TOKEN": (
         (
-            "система не узнаёт нас: сверьте ключ API, client_id, "
+            "ошибка аутентификации: проверьте ключ API, client_id, "
             "секрет и тот ли сертификат загружен в её кабинет; "
             "medmost access покажет, чего не хватает"
         ),
@@ -80,7 +80,7 @@ ADVICE: Final[dict[str, tuple[str, str]]] = {
         ),
     ),
     "DENIED": (
-        "нас узнали, но не пускают: попросите оператора системы открыть обмен для вашей мнемоники",
+        "нет прав доступа: попросите оператора системы открыть обмен для вашей мнемоники",
         "authenticated but not authorized: ask the system's operator to enable access for your mnemonic",
     ),
     "CLOCK": (
@@ -96,9 +96,9 @@ ADVICE: Final[dict[str, tuple[str, str]]] = {
     ),
     "SAMPLE": (
         (
-            "поля и причины названы: отдельные записи поправят в самой системе, "
-            "а если не подходит большинство — "
-            "правьте таблицу типа данных в папке kinds/ (medmost mapping try)"
+            "поля и причины указаны выше: отдельные записи исправьте в самой системе, "
+            "а если ошибки в большинстве записей, "
+            "измените сопоставление полей в папке kinds/ (medmost mapping try)"
         ),
         (
             "see the fields and reasons above: fix individual records in the system itself; "

@@ -43,12 +43,12 @@ _WORDS: Final[dict[str, tuple[str, str]]] = {
     "on_refused": ("при отказе", "when refused"),
     "constants": ("всегда пишется", "is always written"),
     "unknown": ("прочие поля", "other fields"),
-    "collection": ("собрание в адресах", "collection in addresses"),
+    "collection": ("коллекция в адресах", "collection in addresses"),
 }
 _NAMES_FIELDS: Final = ("leader", "row_key")
 _VALUES: Final = {
     "True": ("да", "yes"), "False": ("нет", "no"), "None": ("нет", "none"), "person": ("решает оператор",
-    "a person"),
+    "an operator decides"),
     "latest": ("последнее", "the latest"), "keep": ("сохраняются", "are kept"),
     "replace": ("заменяется", "is replaced"), "forward": ("только вперёд", "forward only"),
     "follows": ("вслед за другим полем", "after another field"), "grow": ("строки добавляются",
@@ -58,7 +58,7 @@ OUTCOMES: Final = {
     "unreadable": ("перестанет читаться", "becomes unreadable"),
     "readable": ("станет читаться", "becomes readable"),
     "value": ("читается иначе", "reads differently"),
-    "carry": ("будет перенесено", "will be carried"),
+    "carry": ("будет передано", "will be transferred"),
     "create": ("будет создано", "will be created"),
     "put": ("будет записано", "will be written"),
     "delete": ("будет удалено", "will be deleted"),

@@ -54,4 +54,4 @@ def _place(rule: KindRule, side: Side, one: Finding) -> dict[str, Any] | None:
 
 
 def _note(side: Side, one: Finding) -> str:
-    return f"# {side.value}: {one.what} {one.field} ({one.at}) — решает человек / a person decides\n"
+    return f"# {side.value}: {one.what} {one.field} ({one.at}) — требует проверки / needs review\n"

@@ -213,18 +213,18 @@ _CRITERION_LABELS: Final[dict[CriterionName, tuple[str, str]]] = {
     ),
     "fields": ("верхняя граница доли ошибок в поле", "upper bound of the error rate of the field"),
     "people": (
-        "вероятность, что medmost ошибается не реже людей, вводящих вручную",
-        "probability that medmost errs no less than people who enter by hand",
+        "вероятность, что medmost ошибается не реже сотрудников при ручном вводе",
+        "probability that medmost makes errors at least as often as manual entry",
     ),
     "cover": ("сравнений этой операции", "comparisons of this operation"),
     "duration": ("дней с начала счёта", "days since the counting began"),
     "step": ("дней на нынешней доле", "days in the present share"),
     "outages": ("пережитых перерывов этой системы", "outages of this system lived through"),
     "freshness": ("секунд от ввода до чтения", "seconds from an entry to our reading it"),
-    "conflicts": ("конфликтов ожидают решения дольше срока", "conflicts that wait for a person for too long"),
+    "conflicts": ("конфликтов ожидают решения дольше срока", "conflicts that are overdue for review"),
     "audit": (
         "необъяснённых различий в последней сверке (medmost audit)",
-        "differences of the last audit that nobody explained (medmost audit)",
+        "unexplained differences in the last audit (medmost audit)",
     ),
 }
 _MINIMUM_CRITERIA: Final = ("never", "fidelity", "cover", "duration", "step", "outages")

@@ -125,7 +125,9 @@ def _check(copy: Path, name: str) -> None:
             connection.execute("SELECT id FROM pair LIMIT 1").fetchone()
     except sqlite3.Error as error:
         raise Fatal(
-            "MM-CLI-BACKUP", f"{name} не копия базы состояния", f"{name} is no backup of a state"
+            "MM-CLI-BACKUP",
+            f"{name} не является резервной копией базы данных",
+            f"{name} is not a database backup",
         ) from error
     if verdict != "ok":
         raise Fatal("MM-CLI-BACKUP", f"{name} повреждён", f"{name} is damaged")
@@ -203,6 +205,6 @@ def _unwritable(state: Path, error: Exception) -> Fatal:
     ru, en = reason(state, error, ours=True)
     return Fatal(
         "MM-STATE-WRITE",
-        f"База состояния не записывается: {ru}",
+        f"Не удалось записать базу данных: {ru}",
         f"the state database cannot be written: {en}",
     )

@@ -115,6 +115,6 @@ def _digest(rows: Iterable[Any]) -> tuple[int, int]:
 def _unlike(table: str, ru: str, en: str) -> Fatal:
     return Fatal(
         "MM-STATE-MOVE",
-        f"Состояние не перенесено: таблица {table} в новой базе {ru}",
-        f"the state was not moved: table {table} of the new database {en}",
+        f"База данных не перенесена: таблица {table} в новой базе {ru}",
+        f"the database was not moved: table {table} of the new database {en}",
     )

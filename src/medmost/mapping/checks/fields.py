@@ -100,8 +100,8 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
         yield errors.wrong(
             f"{where}.data",
             field.name,
-            "такое поле называет человека: data: identity",
-            "the field names a person: data: identity",
+            "это поле идентифицирует пациента: укажите data: identity",
+            "this field identifies a patient: set data: identity",
         )
     if field.data is DataClass.NONE and (field.fhir or "").startswith("Patient."):
         yield errors.wrong(

@@ -129,8 +129,8 @@ def _check_patient(errors: RuleErrors) -> Iterator[Fatal]:
         yield errors.wrong(
             "$.key",
             rule.patient,
-            "в ключе из нескольких полей нужен пациент: иначе сойдутся записи разных людей",
-            "a key of several fields needs the patient: else records of different people would meet",
+            "в ключе из нескольких полей нужен пациент: иначе будут связаны записи разных пациентов",
+            "a key of several fields needs the patient: otherwise different patients' records would match",
         )
     health = [field.name for field in rule.fields if field.data is DataClass.HEALTH]
     if health and not rule.personal:

@@ -215,8 +215,8 @@ def server_trouble(error: psycopg.Error, *, disconnected: bool = False) -> BaseE
     if isinstance(error, _FULL):
         return Unusable(
             "MM-STATE-WRITE",
-            f"Сервер PostgreSQL не может записать состояние ({_words(error)}): проверьте место на его диске",
-            f"the PostgreSQL server cannot write the state ({_words(error)}): "
+            f"Сервер PostgreSQL не может записать данные ({_words(error)}): проверьте место на его диске",
+            f"the PostgreSQL server cannot write to the database ({_words(error)}): "
             "check the free space on its disk",
         )
     if disconnected or isinstance(
@@ -234,8 +234,8 @@ def server_trouble(error: psycopg.Error, *, disconnected: bool = False) -> BaseE
 def contended(error: psycopg.Error) -> Unusable:
     return Unusable(
         "MM-STATE-CONTENDED",
-        f"Записи состояния слишком долго заняты другими ({_words(error)}): "
-        "проверьте, кто держит их на сервере",
+        f"Строки базы данных слишком долго заблокированы другими транзакциями ({_words(error)}): "
+        "проверьте блокировки на сервере",
         f"other transactions have locked state rows for too long ({_words(error)}): "
         "check the locks on the server",
     )

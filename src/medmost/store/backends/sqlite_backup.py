@@ -53,7 +53,7 @@ def _check_target(state: Path, target: Path) -> None:
     """Reject a target that is the database itself, or an existing file that is not an earlier backup."""
     own_files = {Path(f"{state.resolve()}{suffix}") for suffix in SQLITE_SUFFIXES}
     if target.resolve() in own_files or (target.exists() and target.samefile(state)):
-        raise _not_written(f"{target} — файл самой базы состояния", f"{target} is the state database itself")
+        raise _not_written(f"{target} — файл самой базы данных", f"{target} is the state database itself")
     if not target.exists():
         return
     if target.is_file() or target.is_dir():  # a directory fails to open, which gives a more specific message
@@ -61,7 +61,8 @@ def _check_target(state: Path, target: Path) -> None:
             if file.read(len(_HEADER)) in (b"", _HEADER):
                 return
     raise _not_written(
-        f"{target} уже существует и не является копией базы", f"{target} exists and is not a database backup"
+        f"{target} уже существует и не является резервной копией",
+        f"{target} exists and is not a database backup",
     )
 
 
@@ -121,5 +122,7 @@ def keep_before_update(state: Path) -> Path:
 
 def _not_written(ru: str, en: str) -> Fatal:
     return Fatal(
-        "MM-STATE-BACKUP", f"Копию не удалось записать: {ru}", f"the copy could not be written: {en}"
+        "MM-STATE-BACKUP",
+        f"Не удалось записать резервную копию: {ru}",
+        f"the backup could not be written: {en}",
     )

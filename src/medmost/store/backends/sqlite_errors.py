@@ -26,14 +26,14 @@ def file_trouble(path: Path, error: BaseException | None) -> Unusable | None:
     if code == sqlite3.SQLITE_BUSY:
         return Unusable(
             "MM-STATE-CONTENDED",
-            f"Другая программа слишком долго блокирует базу состояния {path.name}: закройте её",
+            f"Другая программа слишком долго блокирует базу данных {path.name}: закройте её",
             f"another program has locked the state database {path.name} for too long: close it",
         )
     if code in _UNUSABLE:
         ru, en = reason(path, error, ours=True) if isinstance(error, Exception) else ("", "")
         return Unusable(
             "MM-STATE-WRITE",
-            f"База состояния не читается или не записывается: {ru}",
+            f"Не удалось прочитать или записать базу данных: {ru}",
             f"the state database cannot be read or written: {en}",
         )
     return None
@@ -47,7 +47,7 @@ def is_io_error(error: BaseException) -> bool:
 def damaged(path: Path) -> Unusable:
     return Unusable(
         "MM-STATE-DAMAGED",
-        f"База состояния {path.name} повреждена: восстановите её командой medmost restore",
+        f"База данных {path.name} повреждена: восстановите её командой medmost restore",
         f"the state database {path.name} is damaged: restore it with medmost restore",
     )
 
@@ -55,6 +55,7 @@ def damaged(path: Path) -> Unusable:
 def by_its_own_means() -> Fatal:
     return Fatal(
         "MM-STATE-DUMP",
-        "Состояние хранится на сервере PostgreSQL: копируют и возвращают его pg_dump и pg_restore",
-        "the state is stored in PostgreSQL: use pg_dump and pg_restore to back it up and restore it",
+        "База данных хранится в PostgreSQL: создавайте резервные копии через pg_dump, "
+        "восстанавливайте через pg_restore",
+        "the database is in PostgreSQL: use pg_dump and pg_restore to back it up and restore it",
     )

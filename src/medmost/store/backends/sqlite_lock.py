@@ -55,15 +55,15 @@ class StateLock:
             if updates:
                 raise Fatal(
                     "MM-STATE-BUSY",
-                    "Другой процесс medmost обновляет базу состояния, с большой это длится минуты: "
+                    "Другой процесс medmost обновляет базу данных, это может занять несколько минут: "
                     "повторите позже",
-                    "another medmost process is updating this state, which takes minutes if it is large: "
-                    "repeat it later",
+                    "another medmost process is upgrading the database, which can take several minutes: "
+                    "try again later",
                 ) from None
             raise Fatal(
                 "MM-STATE-BUSY",
-                "Состояние уже открыто другим процессом medmost: остановите его или обратитесь к нему",
-                "another medmost process holds this state: stop it or talk to it",
+                "База данных уже открыта другим процессом medmost: остановите его или обратитесь к нему",
+                "another medmost process has the database open: stop it or send the command to it",
             ) from None
         os.ftruncate(handle, 0)  # a killed process may have left its marker
         if for_command:

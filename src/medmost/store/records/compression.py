@@ -68,7 +68,7 @@ def expand(tx: Transaction, cipher: Cipher, body: bytes) -> bytes:
         if row is None:
             raise Fatal(
                 "MM-STATE-DAMAGED",
-                f"Словарь сжатия {id_.hex()} в базе состояния отсутствует",
+                f"Словарь сжатия {id_.hex()} отсутствует в базе данных",
                 f"compression dictionary {id_.hex()} in the state database is missing",
             )
         _loaded[id_] = cipher.open(TABLE, id_.hex(), None, row[0])

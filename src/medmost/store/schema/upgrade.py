@@ -244,8 +244,8 @@ def _migrate(
 def _newer_schema_error(current: str) -> Fatal:
     return Fatal(
         "MM-STATE-NEWER",
-        f"База состояния версии {current} создана более новой программой: обновите medmost "
-        "или верните копию, сделанную до обновления (medmost restore)",
+        f"База данных версии {current} создана более новой программой: обновите medmost "
+        "или восстановите резервную копию, созданную до обновления (medmost restore)",
         f"the state database has revision {current}, written by a newer medmost: upgrade medmost "
         "or restore the backup created before the upgrade (medmost restore)",
     )

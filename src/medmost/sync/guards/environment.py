@@ -119,7 +119,7 @@ def verify_environment(tx: Transaction, configured: str) -> None:
     if brakes.environment(configured, stored, {}).stops:
         raise Fatal(
             "MM-STATE-ENVIRONMENT",
-            f"База состояния создана для среды «{stored}», а настройки говорят «{configured}»: "
+            f"База данных создана для среды «{stored}», а в настройках указана «{configured}»: "
             "нужна своя папка настроек и своя база",
             f"the database was created for environment `{stored}`, but the settings specify `{configured}`; "
             "use a separate configuration directory and database for each environment",

@@ -150,7 +150,7 @@ def _grant(login: Login, response: SystemResponse, token: Any) -> Grant:
     value = str(token) if isinstance(token, str | int) else ""
     if not value:
         raise invalid_response_error(
-            response.side, "the token answer has no token", "в ответе нет токена доступа"
+            response.side, "the token response has no token", "в ответе нет токена доступа"
         )
     value = f"{login.scheme} {value}" if login.scheme is not None else value
     known = isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0

@@ -26,7 +26,10 @@ def find_class(place: str) -> Any:
     if missing := ", ".join(
         method for method in required if not callable(getattr(connector_class, method, None))
     ):
-        ru, en = f"в классе {place} нет методов {missing}", f"the class {place} lacks the methods {missing}"
+        ru, en = (
+            f"в классе {place} нет методов {missing}",
+            f"the class {place} is missing the methods {missing}",
+        )
         raise Fatal("MM-SYSTEM-RULE", ru, en)
     return connector_class
 

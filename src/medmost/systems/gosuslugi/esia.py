@@ -49,7 +49,7 @@ class ExtAppToken:
         token = data.get("accessTkn")
         if not isinstance(token, str) or not token:
             raise invalid_response_error(
-                Side.GOSUSLUGI, "the token response has no accessTkn", "в ответе нет маркера доступа"
+                Side.GOSUSLUGI, "the token response has no accessTkn", "в ответе нет токена доступа"
             )
         return Grant(token, _token_lifetime(data, token))
 

@@ -72,7 +72,7 @@ class EsiaLogin:
         access_token, id_token = tokens.get("access_token"), tokens.get("id_token")
         if not isinstance(access_token, str) or not isinstance(id_token, str):
             raise invalid_response_error(
-                Side.GOSUSLUGI, "the token response is missing a token", "в ответе ЕСИА нет маркера"
+                Side.GOSUSLUGI, "the token response is missing a token", "в ответе ЕСИА нет токена"
             )
         subject = await self._validator.subject(id_token, access_token)
         return await self._fetch_account(subject, access_token)

@@ -39,7 +39,7 @@ _EHR = Parameter("ehrId", "query", "Номер карты пациента", req
 PERIODS = {"half_year": 183, "year": 365, "all_time": 36_500}
 """The length of each period in days. Any other value is rejected, including `month`."""
 _FILTER = Parameter("shortDateFilter", "query", ", ".join(PERIODS), schema={"enum": list(PERIODS)})
-_JWT = Parameter(HEADER, "header", "Маркер входа в ЭМК", required=True)
+_JWT = Parameter(HEADER, "header", "Токен входа в ЭМК", required=True)
 
 
 class PatientRecord:
@@ -53,7 +53,7 @@ class PatientRecord:
         responses = {
             200: "Документы",
             400: "Неверный shortDateFilter",
-            401: "Маркер не принят",
+            401: "Токен не принят",
             403: "Чужая карта",
             404: "Карты или документа нет",
         }

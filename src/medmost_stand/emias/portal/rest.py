@@ -32,7 +32,7 @@ VERSIONS: dict[str, tuple[int, ...]] = {
     "getAssignmentsReferralsInfo": (2, 4),
     "getLpusForSpeciality": (3,),
 }
-_TOKEN = Parameter("EI-Token", "header", "Маркер из /web-api/getTokens/", required=True)
+_TOKEN = Parameter("EI-Token", "header", "Токен из /web-api/getTokens/", required=True)
 _BODY = {
     "type": "object",
     "required": ["omsNumber", "birthDate"],
@@ -59,7 +59,7 @@ class Orchestrator:
         }
 
     def routes(self) -> list[Route]:
-        responses = {200: "payload", 400: "Отказ", 401: "Маркер истёк или неизвестен"}
+        responses = {200: "payload", 400: "Отказ", 401: "Токен истёк или неизвестен"}
         return [
             Route(
                 "POST",

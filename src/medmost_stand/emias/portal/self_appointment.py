@@ -24,13 +24,13 @@ PURPOSES = (
 COMPLAINTS = ((3, "Головокружение"), (7, "Головная боль"), (12, "Кашель"), (20, "Другое"))
 """A simplified list of complaints. The real portal's list is longer and has branches."""
 
-_JWT = Parameter(HEADER, "header", "Маркер входа в ЭМК", required=True)
+_JWT = Parameter(HEADER, "header", "Токен входа в ЭМК", required=True)
 _EHR = Parameter("ehrId", "query", "Номер карты пациента", required=True)
 _BODY = {"type": "object", "required": ["ehrId"], "properties": {"ehrId": {"type": "string"}}}
 _RESPONSES = {
     200: "Готово",
     400: "Неверный запрос",
-    401: "Маркер не принят",
+    401: "Токен не принят",
     403: "Чужая карта",
     404: "Такого нет",
     422: "NoComplaint: нужны жалобы",

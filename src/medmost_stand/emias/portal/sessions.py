@@ -70,17 +70,17 @@ class Sessions:
             400: "Неверный запрос",
             401: "Неверный логин или пароль",
         }
-        token_responses = {200: "Маркеры", 400: "Код или маркер не приняты", 401: "Войдите снова"}
+        token_responses = {200: "Токены", 400: "Код или токен не приняты", 401: "Войдите снова"}
         no_json = {400: "Не JSON"}
-        list_responses = {200: "Список", 401: "Маркер не принят", **no_json}
+        list_responses = {200: "Список", 401: "Токен не принят", **no_json}
         error_schemas = [GRANT_ERROR, errors.RECORD_ERROR, {"$ref": "#/components/schemas/Error"}]
         token_schemas = {400: {"anyOf": error_schemas}, 401: errors.RECORD_ERROR}
         endpoints = (
-            ("/web-api/getTokens/", self.exchange, "Код на маркеры"),
-            ("/web-api/refreshTokens/", self.refresh, "Новые маркеры"),
-            ("/web-api/whoAmI/", self.who_am_i, "Чей маркер"),
-            ("/api/auth/1/refresh", self.refresh, "Новые маркеры ЭМК"),
-            ("/api/auth/1/login", self.exchange, "Код на маркеры ЭМК; кода из СМС стенд не просит"),
+            ("/web-api/getTokens/", self.exchange, "Обмен кода на токены"),
+            ("/web-api/refreshTokens/", self.refresh, "Обновление токенов"),
+            ("/web-api/whoAmI/", self.who_am_i, "Владелец токена"),
+            ("/api/auth/1/refresh", self.refresh, "Обновление токенов ЭМК"),
+            ("/api/auth/1/login", self.exchange, "Обмен кода на токены ЭМК; кода из СМС стенд не просит"),
             ("/api/auth/1/logout", self.logout, "Выход из ЭМК"),
         )
         return [
@@ -113,10 +113,10 @@ class Sessions:
                 "POST",
                 "/api/passport/v2/",
                 self.anonymous,
-                "Маркер без входа",
+                "Анонимный токен",
                 "open",
                 body=body,
-                answers={200: "Маркер", **no_json},
+                answers={200: "Токен", **no_json},
             ),
             Route(
                 "POST",

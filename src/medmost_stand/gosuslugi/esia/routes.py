@@ -94,8 +94,8 @@ _PAGE = {200: "Страница", 302: "Переход", 400: "Запрос на
 def esia_routes(esia: Esia) -> list[Route]:
     """Return the routes for system and user tokens, the pages, the REST API and the admin API."""
     signature = Parameter("signature", "query", "base64 CMS-подписи строки ключа API", required=True)
-    responses = {200: "Маркер accessTkn", 401: "Ключ или подпись не приняты"}
-    path, summary = "/esia-rs/api/public/v1/orgs/ext-app/{api_key}/tkn", "Маркер доступа системы организации"
+    responses = {200: "Токен accessTkn", 401: "Ключ или подпись не приняты"}
+    path, summary = "/esia-rs/api/public/v1/orgs/ext-app/{api_key}/tkn", "Токен доступа системы организации"
     token = esia.ext_app.token
     return [
         Route(
@@ -123,9 +123,9 @@ def _oauth(esia: Esia) -> list[Route]:
         _authorize(
             "/aas/oauth2/v2/ac", authorize_v2, (*_REQUIRED_PARAMETERS, _HASH), "Авторизационный код, v2"
         ),
-        _exchange("/aas/oauth2/te", token_v1, "Маркеры, v1"),
-        _exchange("/aas/oauth2/v2/te", token_v3, "Маркеры, v3 под адресом v2"),
-        _exchange("/aas/oauth2/v3/te", token_v3, "Маркеры, v3"),
+        _exchange("/aas/oauth2/te", token_v1, "Токены, v1"),
+        _exchange("/aas/oauth2/v2/te", token_v3, "Токены, v3 под адресом v2"),
+        _exchange("/aas/oauth2/v3/te", token_v3, "Токены, v3"),
     ]
 
 
@@ -144,7 +144,7 @@ def _exchange(path: str, handler: Any, summary: str) -> Route:
         "required": [name for name, _ in _COMMON_PARAMETERS] + ["grant_type"],
         "properties": dict.fromkeys((*_TOKEN_PARAMETERS, _HASH[0]), _TEXT),
     }
-    responses = {200: "Маркеры", 400: "Код ЕСИА в error_description", 500: "ESIA-007007", 503: "ESIA-007008"}
+    responses = {200: "Токены", 400: "Код ЕСИА в error_description", 500: "ESIA-007007", 503: "ESIA-007008"}
     schemas: dict[int, dict[str, Any]] = {
         200: _TOKENS,
         400: _OAUTH_ERROR,

@@ -37,7 +37,7 @@ def test_a_new_field_takes_one_line() -> None:
 
 
 def test_what_becomes_of_records_is_told_in_words() -> None:
-    assert outcome_in_words("carry gosuslugi phone", POLICY, "ru") == "Госуслуги, Телефон: будет перенесено"
+    assert outcome_in_words("carry gosuslugi phone", POLICY, "ru") == "Госуслуги, Телефон: будет передано"
     assert outcome_in_words("create emias", POLICY, "en") == "EMIAS: will be created"
 
 

@@ -70,5 +70,5 @@ def test_repair_plan_is_rendered_as_readable_text() -> None:
         in_words("gosuslugi put phone; emias create", KINDS["policy"], "ru")
         == "Госуслуги: записать Телефон; ЕМИАС: создать"
     )
-    assert in_words("person conflict", KINDS["policy"], "en") == "a person decides: conflict"
+    assert in_words("person conflict", KINDS["policy"], "en") == "an operator decides: conflict"
     assert in_words("", KINDS["policy"], "ru") == ""

@@ -26,20 +26,20 @@ def limits_of(system: SystemFile) -> Iterator[Texts]:
             f"Система не ведёт типы данных {omitted}: они не читаются и не переносятся ни в одну сторону.",
             (
                 f"The system does not keep the data types {omitted}: "
-                "they are neither read nor carried, in no direction."
+                "they are neither read nor transferred in either direction."
             ),
         )
     if "read" in (system.change.guard, system.delete.guard):
         yield (
             (
                 "Система не проверяет условия записи (guard: read): "
-                "то, что человек сохранит между нашим чтением "
-                "и записью, будет заменено."
+                "изменения, которые пользователь сохранит между чтением "
+                "и записью, будут перезаписаны."
             ),
             (
                 "The system checks no condition of a write (guard: read): "
-                "what a person saves between our reading and "
-                "our write is overwritten."
+                "a change that a user saves between the read and "
+                "the write is overwritten."
             ),
         )
     if not repeats_creates_safely(system):
@@ -67,7 +67,7 @@ def limits_of(system: SystemFile) -> Iterator[Texts]:
         )
     elif system.find.key.personal_data_in_url:
         yield (
-            "Поиск передаёт личные данные в адресе: они могут попасть в журналы сервера и прокси.",
+            "Поиск передаёт персональные данные в адресе: они могут попасть в журналы сервера и прокси.",
             "Searches send personal data in the URL, so it may appear in server and proxy logs.",
         )
     if system.record.version.order == "time":
@@ -87,7 +87,7 @@ def limits_of(system: SystemFile) -> Iterator[Texts]:
         yield (
             "Удалений в системе не видно: они не переносятся, сверка назовёт такую запись недостающей.",
             (
-                "Deletes made there do not show: they are never carried, "
+                "The system does not report deletions: they are never transferred, "
                 "and the audit lists the record as missing."
             ),
         )

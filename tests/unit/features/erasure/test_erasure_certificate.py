@@ -1,0 +1,28 @@
+"""The text of the certificate of destruction."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+from medmost.features.erasure.certificate import ErasureAct, write_act
+
+
+def test_certificate_lists_the_encrypted_record_ids_as_retained() -> None:
+    at = datetime(2026, 3, 1, tzinfo=UTC)
+    act = ErasureAct(
+        id="1",
+        at=at,
+        actor="operator",
+        system="medmost",
+        operator="",
+        person="",
+        policy="7700000000000017",
+        records={"policy": 1},
+        consents=[],
+        open_copies=None,
+        clear_from=at,
+        story=[],
+    )
+    retained = " ".join(write_act(act).partition("Хранится по закону:")[2].split())
+    assert "идентификаторы записей субъекта в ЕМИАС и на Госуслугах" in retained
+    assert "зашифрованы ключом, производным от номера полиса" in retained

@@ -137,6 +137,7 @@ def _ingest(
     schema_drift.check_schema(work, records)
     skipped = {id(record) for kind, page in by_kind.items() for record in old_records.skip(work, kind, page)}
     candidates = [record for record in candidates if id(record) not in skipped]
+    _mark_unknown_keys(work, candidates)
     correlation = work.correlation
     changed = [record for record in candidates if _ingest_with_correlation(work, record, correlation)]
     changed_count = len(changed)
@@ -151,6 +152,17 @@ def _ingest(
         release_children(work)
         match_changed_policies(work)
     return IngestResult(changed_count, frozenset(work.owed))
+
+
+def _mark_unknown_keys(work: UnitOfWork, records: Sequence[MappedObservation]) -> None:
+    """Mark the lists that have an invalid record without a key. Any create could duplicate such a record."""
+    lists = {
+        (record.observation.side.value, record.observation.kind)
+        for record in records
+        if record.key_index is None and record.reading is not None and record.reading.problems
+    }
+    for side, kind in sorted(lists):
+        cursors.mark_unknown_keys(work.tx, side, kind)
 
 
 def _pair_id(work: UnitOfWork, observation: Observation) -> int | None:

@@ -219,6 +219,8 @@ class Poller:
             except Exception:  # find the records that fail, and move the cursor after all others are stored
                 isolated = IsolatedIngest(ingest_part, (MedmostError, PollLeaseLost))
                 ingested = await isolated.ingest(page.observations)
+                if isolated.skipped:
+                    await self._write(leads, lambda tx: cursors.mark_unknown_keys(tx, self.side.value, kind))
                 await self._write(leads, partial(commit, page=()))
                 result.error = result.error or isolated.error()
             result.read += page.unchanged + len(page.observations)

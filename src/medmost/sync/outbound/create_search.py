@@ -76,6 +76,7 @@ class CreateSearch:
         if restored_at and work.now - restored_at < SEARCH_AFTER_RESTORE_SECONDS:
             return set()
         kinds = cursors.kinds_read_since(work.tx, self._side.value, work.context.started_at)
+        kinds -= {kind for kind in kinds if cursors.has_unknown_keys(work.tx, self._side.value, kind)}
         limited = kinds & work.context.horizons.keys()
         return kinds - {kind for kind in limited if horizon.is_incomplete(work.tx, kind, self._side)}
 

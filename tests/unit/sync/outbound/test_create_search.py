@@ -12,6 +12,7 @@ from medmost.domain.record import Side
 from medmost.store import erasure, rollback, settings
 from medmost.store.records import cursors, links
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound import ingest
 from medmost.sync.inbound.restored_records import rescan_setting
 from medmost.sync.outbound.create_search import SEARCH_AFTER_RESTORE_SECONDS
 from support.memory.app import HandClock, Town, town
@@ -146,3 +147,26 @@ async def test_records_of_a_patient_who_was_erased_are_searched(tmp_path: Path) 
         here.gosuslugi.put("result", document("result", G))
         await deliver(here)
         assert len(here.gosuslugi.refs("result")) == 1
+
+
+@pytest.mark.usefixtures("contained_errors")
+@pytest.mark.parametrize("stored", [False, True], ids=["skipped", "placeholder without a key"])
+async def test_copy_that_could_not_be_ingested_is_not_created_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: bool
+) -> None:
+    original = ingest._ingest_with_correlation
+
+    def failing(work: Any, record: Any, correlation: str) -> bool:
+        if record.key_index is not None or not stored:
+            raise ZeroDivisionError
+        return original(work, record, correlation)
+
+    async with town(tmp_path) as here:
+        here.gosuslugi.put("organization", document("organization", G))
+        with monkeypatch.context() as patch:
+            patch.setattr(ingest, "_ingest_with_correlation", failing)
+            await here.engine.poll_once()
+        assert sum((await here.states("organization")).values()) == int(stored)
+        here.emias.put("organization", document("organization", E))
+        await here.settles()
+        assert len(here.gosuslugi.refs("organization")) == 1

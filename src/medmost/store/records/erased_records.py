@@ -65,12 +65,6 @@ def pending_reads(tx: Transaction, side: str, kinds: Iterable[str]) -> list[tupl
     return [(kind, ref) for rows in results for kind, ref in rows]
 
 
-def has_pending_reads(tx: Transaction, side: str, kind: str) -> bool:
-    """Return whether `side` may have records of this kind that no pair knows about."""
-    query = "SELECT 1 FROM pending_read WHERE side = ? AND kind = ? LIMIT 1"
-    return tx.execute(query, (side, kind)).fetchone() is not None
-
-
 def finish_reads(tx: Transaction, side: str, records: Collection[tuple[str, str]]) -> None:
     """Delete pending reads, each specified by its kind and ID."""
     for kind in sorted({kind for kind, _ in records}):

@@ -33,8 +33,11 @@ def save_days(tx: Transaction, kind: str, days: Mapping[int, int]) -> None:
     )
 
 
-def prune(tx: Transaction, kind: str, first_day: int) -> int:
-    """Prune or postpone one batch of pairs from before `first_day`, and return the size of the batch."""
+def prune(tx: Transaction, kind: str, first_day: int, *, keep_gosuslugi: bool = False) -> int:
+    """Prune or postpone one batch of pairs from before `first_day`, and return the size of the batch.
+
+    Pass `keep_gosuslugi` to retain the pairs that have a Gosuslugi record, if it could not be read again.
+    """
     query = "SELECT pair FROM pair_day WHERE kind = ? AND day < ? ORDER BY day LIMIT ?"
     ids = sorted(pair for (pair,) in tx.execute(query, (kind, first_day, BATCH_SIZE)))
     if not ids:
@@ -45,6 +48,7 @@ def prune(tx: Transaction, kind: str, first_day: int) -> int:
     )
     rows = list(query_in(tx, query, (), ids))
     retained = {row[0] for row in rows if row[1] not in IDLE_STATES}
+    retained |= {row[0] for row in rows if keep_gosuslugi and row[2] == Presence.HERE}
     retained |= _selected(tx, "SELECT pair FROM pair_day WHERE day >= ? AND pair IN (?…)", ids, first_day)
     for table in _DEPENDENT_TABLES:
         retained |= _selected(tx, f"SELECT pair FROM {table} WHERE pair IN (?…)", ids)  # noqa: S608  # constants

@@ -13,6 +13,7 @@ from medmost.store.records import cursors, horizon, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.systems.channels import EXCHANGE_CHANNELS
 
 MAX_DAYS_AHEAD: Final = 366
 """How far after its last change a record is assumed to be dated if its body is not stored."""
@@ -51,7 +52,8 @@ def prune_batch(tx: Transaction, context: Context, kind: str) -> int:
         horizon.save_days(tx, kind, {id_: day for id_, day in days.items() if day is not None})
         settings.set_setting(tx, _undated_setting(kind), str(ids[-1]) if ids else "")
         return 1
-    return horizon.prune(tx, kind, limit.first_day(context.clock.now()))
+    is_local = context.kind(kind).channel not in EXCHANGE_CHANNELS
+    return horizon.prune(tx, kind, limit.first_day(context.clock.now()), keep_gosuslugi=is_local)
 
 
 def _day_of(row: PairRow, limit: Horizon, since: float) -> int | None:

@@ -13,6 +13,7 @@ from medmost.store.records import horizon
 from medmost.sync.inbound.erased_patients import is_blocked_by_erasure
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.systems.channels import EXCHANGE_CHANNELS
 
 
 def skip(work: UnitOfWork, kind: str, page: Sequence[MappedObservation]) -> list[MappedObservation]:
@@ -32,7 +33,8 @@ def skip(work: UnitOfWork, kind: str, page: Sequence[MappedObservation]) -> list
             work.count(side, kind, "unchanged", count)
             if kind in work.context.horizons:
                 horizon.mark_incomplete(work.tx, kind, side)
-        if not work.context.kind(kind).expires:
+        # Other channels cannot read a pruned counterpart, so its pair would stay unread forever.
+        if not work.context.kind(kind).expires and work.context.kind(kind).channel in EXCHANGE_CHANNELS:
             _restore_pairs(work, kind, side, [record for record in on_side if id(record) not in skipped])
     return [record for record in unbound if id(record) in skipped]
 

@@ -15,9 +15,10 @@ from medmost.domain.record import Doc, Side
 from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.migration.dry_run import plan_migration
 from medmost.store.leader import SoleProcess
-from medmost.store.records import horizon
+from medmost.store.records import horizon, pairs
 from medmost.sync.engine.housekeeping import run_housekeeping
 from medmost.sync.engine.pruning import apply_horizons
+from support.fakes.fer_hub import ANNA, booking_town
 from support.memory.app import HandClock, Town, mappings, town
 from support.memory.samples import POLICY_NUMBER, document, iso_time
 
@@ -161,6 +162,38 @@ async def test_longer_horizon_migrates_skipped_records_and_pairs_pruned_ones(
         await here.settles()
         assert await here.states("result") == {"level": 2}
         assert [effect.op for effect in here.gosuslugi.written()] == ["create", "create"]
+
+
+async def test_visit_that_is_stored_only_locally_survives_a_longer_horizon(tmp_path: Path) -> None:
+    clock = HandClock()
+    short, long = (horizons_of({"visit": days}, mappings()) for days in (30, 365))
+    async with booking_town(tmp_path, clock, horizons=short) as (before, hub):
+        await before.database.write(lambda tx: apply_horizons(tx, before.context))
+        await hub.knows(ANNA)
+        booking = (await hub.book((await hub.free_times())[0])).booking
+        await before.settles()
+        clock.at += 40 * DAY
+        await prune(before)
+    async with booking_town(tmp_path, clock, before.systems, horizons=long) as (here, _):
+        await here.database.write(lambda tx: apply_horizons(tx, here.context))
+        await here.settles()
+        assert await here.states("visit") == {"level": 1}
+        assert await here.database.read(pairs.ids_unread) == []
+        assert await here.systems[G].read("visit", booking) is not None
+
+
+async def test_copy_from_a_previous_channel_is_not_restored_as_unread(tmp_path: Path) -> None:
+    clock = HandClock()
+    async with started(tmp_path, clock, 30) as before:
+        before.emias.put("visit", dated("visit", E, 0))
+        await before.settles()
+        clock.at += 40 * DAY
+        await prune(before)
+    async with booking_town(tmp_path, clock, before.systems) as (here, _):
+        await here.database.write(lambda tx: apply_horizons(tx, here.context))
+        await here.settles()
+        assert sum((await here.states("visit")).values()) == 1
+        assert await here.database.read(pairs.ids_unread) == []
 
 
 async def test_new_horizon_prunes_existing_pairs(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol, TypeVar
 
-from medmost.store.recovery_files import Erasure, RecoveryFiles, Withdrawal
+from medmost.store.recovery_files import Entry, RecoveryFiles
 from medmost.store.transaction import Transaction
 
 T = TypeVar("T")
@@ -101,8 +101,8 @@ class Database(ABC):
             Fatal: The backup cannot be created.
         """
 
-    async def make_durable(self, entry: Withdrawal | Erasure) -> None:
-        """Protect a committed withdrawal or erasure against a rollback. Call this before confirming it."""
+    async def make_durable(self, entry: Entry) -> None:
+        """Protect a committed change against a rollback. Call this before confirming the change."""
         if self.recovery_files is not None:
             await asyncio.to_thread(self.recovery_files.append, entry)
 

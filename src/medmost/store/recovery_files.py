@@ -1,8 +1,8 @@
 """Files outside the state database that outlive a rollback of it.
 
-Each writer has a file with its last committed position, and all writers append confirmed withdrawals and
-erasures to one log. The files contain no patient data. They are a second line of defense, so a directory that
-is not writable causes a warning and does not stop the process.
+Each writer has a file with its last committed position, and all writers append confirmed withdrawals,
+erasures and disputes to one log. The files contain no patient data. They are a second line of defense, so a
+directory that is not writable causes a warning and does not stop the process.
 """
 
 from __future__ import annotations
@@ -40,7 +40,20 @@ class Erasure(msgspec.Struct, frozen=True, tag="erasure"):
     marks: list[str]
 
 
-_decode_entry = msgspec.json.Decoder(Withdrawal | Erasure).decode
+class Dispute(msgspec.Struct, frozen=True, tag="dispute"):
+    """A "This is not my record" report or, if `blocks` is false, its rejection.
+
+    `refs` contains the record's IDs by side, because its pair can get a new ID after a rollback.
+    """
+
+    kind: str
+    refs: dict[str, str]
+    created_at: float
+    blocks: bool
+
+
+Entry = Withdrawal | Erasure | Dispute
+_decode_entry = msgspec.json.Decoder(Entry).decode
 
 
 class RecoveryFiles:
@@ -69,8 +82,8 @@ class RecoveryFiles:
             line = msgspec.json.encode(position).ljust(POSITION_BYTES)
             self._write(self._path(f"position-{position.writer}"), line, durable=False)
 
-    def entries(self) -> list[Withdrawal | Erasure]:
-        """Return the logged withdrawals and erasures. A line that was cut off by a crash is ignored."""
+    def entries(self) -> list[Entry]:
+        """Return the logged entries, oldest first. A line that was cut off by a crash is ignored."""
         found = []
         with suppress(OSError):
             for line in self._log.read_bytes().splitlines():
@@ -78,7 +91,7 @@ class RecoveryFiles:
                     found.append(_decode_entry(line))
         return found
 
-    def append(self, entry: Withdrawal | Erasure) -> None:
+    def append(self, entry: Entry) -> None:
         """Write an entry to the log and flush it to disk."""
         self._write(self._log, b"\n" + msgspec.json.encode(entry), durable=True)
 

@@ -24,8 +24,11 @@ from medmost.features.citizen.schemas import MAX_TEXT_LENGTH, CitizenReport, Dec
 from medmost.features.common.service import deliver
 from medmost.store.channels import citizen_reports
 from medmost.store.channels.citizen_reports import Contents, Report, ReportState, Topic
+from medmost.store.database import Database
 from medmost.store.records.pairs import PairRow
-from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.store.recovery_files import Dispute
+from medmost.store.transaction import SharedTransaction, Transaction, lock_exclusive
+from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.replan import replan
@@ -76,7 +79,7 @@ def submit(
 ) -> int:
     """Store a report and return its ID. Submitting the same form again returns the same report.
 
-    Raises Refused with MM-REPORT-TEXT, MM-REPORT-RECORD or MM-REPORT-LIMIT.
+    Raises Refused with MM-REPORT-TEXT, MM-REPORT-RECORD, MM-REPORT-LIMIT or MM-REPORT-UPGRADE.
     """
     assert choice.link is not None
     text, now = clean_text(text, required=topic is Topic.ERROR), context.clock.now()
@@ -91,6 +94,13 @@ def submit(
             "MM-REPORT-LIMIT",
             f"за сутки можно отправить не больше {MAX_REPORTS} обращений: напишите в службу поддержки",
             f"you can send up to {MAX_REPORTS} reports a day: please contact support",
+        )
+    # Releases 0.1.0 and 0.2.0 would send the record, and clear its block when they save the pair.
+    if topic is Topic.NOT_MINE and isinstance(tx, SharedTransaction) and not tx.exclude_old_releases():
+        raise Refused(
+            "MM-REPORT-UPGRADE",
+            "сервис обновляется, обращение не принято: повторите позже или напишите в службу поддержки",
+            "the service is being upgraded, so your report was not accepted: try later or contact support",
         )
     assert row.patient_index is not None
     id_ = citizen_reports.add(
@@ -111,6 +121,20 @@ def submit(
     _update_block(work, pair)
     work.commit(actor="citizen", report=id_)
     return id_
+
+
+async def make_durable(database: Database, context: Context, id_: int) -> None:
+    """Log a "This is not my record" report or its rejection, so that it survives a rollback."""
+
+    def read(tx: Transaction) -> Dispute | None:
+        report = citizen_reports.by_id(tx, context.cipher, id_)
+        if report is None or report.topic is not Topic.NOT_MINE:
+            return None
+        row = context.stored(tx, [report.pair]).get(report.pair)
+        return None if row is None else lost_reports.log_entry(report, row)
+
+    if (entry := await database.read(read)) is not None:
+        await database.make_durable(entry)
 
 
 def _update_block(work: UnitOfWork, pair: int) -> None:
@@ -198,6 +222,7 @@ async def decide_report(app: App, request: DecideReport) -> CitizenReport:
         return _line(citizen_reports.by_id(tx, context.cipher, report.id) or report)
 
     decided = await app.database.write(decide)
+    await make_durable(app.database, context, decided.id)
     await deliver(app)
     return decided
 

@@ -244,6 +244,7 @@ class Linking:
                 tx, self._context, choice, author=_account(visit), pair=pair, topic=topic, text=text
             )
         )
+        await reports.make_durable(self._database, self._context, id_)
         log.info("a citizen reported a record", report=id_, topic=topic.value)
         return id_
 

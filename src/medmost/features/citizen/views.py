@@ -46,6 +46,7 @@ _STATUS: Final = {
     "MM-REPORT-LIMIT": 429,
     "MM-REPORT-RECORD": 404,
     "MM-REPORT-TEXT": 400,
+    "MM-REPORT-UPGRADE": 503,
 }
 """HTTP statuses by error code. Any other rejection is a 403."""
 
@@ -159,7 +160,7 @@ async def report(request: CitizenRequest, ports: Ports) -> Response[Any]:
     try:
         await linking.report(visit, at, record, topic, form.get("text", ""))
     except Refused as error:
-        if error.code not in ("MM-REPORT-TEXT", "MM-REPORT-LIMIT"):
+        if error.code not in ("MM-REPORT-TEXT", "MM-REPORT-LIMIT", "MM-REPORT-UPGRADE"):
             raise
         return await _report_page(request, ports, at, record, topic, form.get("text", ""), error)
     return Redirect(f"/link?done={topic}", status_code=303)

@@ -843,6 +843,13 @@ linking:
       ru:
         - "Текст обращения или ответа пуст или длиннее 1000 знаков."
         - "Исправьте текст."
+    MM-REPORT-UPGRADE:
+      en:
+        - "A citizen cannot report a record as not theirs while a process of an older release is connected to the database, because that process would ignore the block."
+        - "Upgrade all processes. Older releases cannot open the database after the first such report."
+      ru:
+        - "Обращение «Это не моя запись» нельзя принять, пока к базе подключён процесс более старой версии: он не учтёт блокировку."
+        - "Обновите все процессы. После первого такого обращения старые версии не смогут открыть базу."
     MM-LINK-NUMBER-REUSED:
       en:
         - a policy number has passed to another patient, and the records under it are held

@@ -55,7 +55,7 @@ from medmost.store.backends.sqlite_errors import by_its_own_means
 from medmost.store.database import Database, Keys, T, Work
 from medmost.store.key_ring import VERSION_QUERY
 from medmost.store.records import counts
-from medmost.store.recovery_files import Erasure, Withdrawal
+from medmost.store.recovery_files import Entry
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 
@@ -355,7 +355,7 @@ class PostgresqlDatabase(Database):
         raise unknown_commit(lost) from lost
 
     # ---------------------------------------------------------------- standbys
-    async def make_durable(self, entry: Withdrawal | Erasure) -> None:
+    async def make_durable(self, entry: Entry) -> None:
         """Log the entry, and wait until the connected standbys have the commit on their disks.
 
         With `synchronous_standby_names`, the commit itself has already waited.

@@ -12,12 +12,15 @@ from medmost.domain.brakes import BrakeVerdict
 from medmost.store import erasure, key_ring, rollback, settings
 from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.records import deliveries
-from medmost.store.recovery_files import Erasure, RecoveryFiles, Withdrawal, find_evidence
-from medmost.store.transaction import Transaction, lock_exclusive, query_in
+from medmost.store.records import deliveries, refs
+from medmost.store.recovery_files import Dispute, Entry, Erasure, RecoveryFiles, Withdrawal, find_evidence
+from medmost.store.transaction import SharedTransaction, Transaction, lock_exclusive, query_in
 from medmost.sync.guards.brakes import ROLLBACK, trigger_brake
 from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 async def check_for_rollback(context: Context, database: Database, files: RecoveryFiles) -> None:
@@ -52,7 +55,7 @@ def recover(
     """Prepare a database that is older than both systems, and return the number of links revoked.
 
     The next polling cycle reads everything again and matches records that were already delivered by their
-    origin IDs. Withdrawals and erasures that the database lost are applied again from `files` and
+    origin IDs. Withdrawals, erasures and disputes that the database lost are applied again from `files` and
     `withdrawn`.
     """
     now = context.clock.now()
@@ -71,19 +74,41 @@ def newest_generation(files: RecoveryFiles) -> int:
     return max((position.generation for position in files.positions()), default=0)
 
 
-def _replay(tx: Transaction, context: Context, entries: Sequence[Withdrawal | Erasure]) -> list[int]:
-    """Apply the withdrawals and erasures that the database lacks. Return the IDs of the links revoked."""
+def _replay(tx: Transaction, context: Context, entries: Sequence[Entry]) -> list[int]:
+    """Apply the entries that the database lacks. Return the IDs of the links revoked."""
     if not entries:
         return []
     applied = {id_ for (id_,) in tx.execute("SELECT id FROM erasure")}
     for entry in entries:
         if isinstance(entry, Erasure) and entry.id not in applied:
             _erase_again(tx, context, entry)
+    _dispute_again(tx, context, [entry for entry in entries if isinstance(entry, Dispute)])
     withdrawn = {entry for entry in entries if isinstance(entry, Withdrawal)}
     query = "SELECT id, consent_hash, created_at FROM link WHERE state != 'revoked' AND id IN (?…)"
     rows = query_in(tx, query, (), sorted({entry.link for entry in withdrawn}))
     ids = sorted(row[0] for row in rows if Withdrawal(*row) in withdrawn)
     return [id_ for id_ in ids if close_link(tx, context, id_, "restore")]
+
+
+def _dispute_again(tx: Transaction, context: Context, entries: Sequence[Dispute]) -> None:
+    """Block the records whose reports were lost and not rejected, now or when they are read again."""
+    if not entries:
+        return
+    for entry in entries:  # in order, so that a rejection cancels its report
+        for side, ref in entry.refs.items():
+            lost_reports.set_waiting(tx, (entry.kind, side, ref), entry.created_at, waits=entry.blocks)
+    waiting = lost_reports.waiting(tx)
+    if waiting and isinstance(tx, SharedTransaction):
+        tx.exclude_old_releases()  # they ignore the block; recovery must proceed even if one is connected
+    work = UnitOfWork(tx, context, "report.restore")
+    for key in sorted(waiting):
+        if key[0] in context.mappings and (pair := refs.pair_id_for(tx, *key)) is not None:
+            work.load([pair])
+            if not work.rows[pair].pair.closed:
+                work.block_if_reported(work.rows[pair], key)
+    for pair in sorted(work.dirty):
+        replan(work, work.rows[pair])
+    work.commit()
 
 
 def _erase_again(tx: Transaction, context: Context, entry: Erasure) -> None:

@@ -69,7 +69,7 @@ def plan_new_pair(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, *, rea
     fields, merged = row.pair.side(side).now, MergeResult()
     if kind.expires and fields:
         row.expires_at = parse_time(fields.get(kind.expires))
-    if readable:
+    if readable and not row.pair.disputed:
         plan_create(row.pair, kind, side.other, merged)
         drop_past_creates(work.context, row.pair, merged, work.now)
     for target in merged.writes:

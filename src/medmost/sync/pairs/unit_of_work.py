@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from functools import cached_property
 from itertools import chain
 
 from medmost.domain.record import Pair, Side
@@ -21,6 +22,7 @@ from medmost.store.records import conflicts, deliveries, pairs, patients, refs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_exclusive, lock_keys
+from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.availability import index_offers
 from medmost.sync.pairs.clinics import REVIEW_STATES, index_clinics
@@ -80,6 +82,19 @@ class UnitOfWork(WorkingSet):
                 return
             self._replaces_alias = True
         self._aliases[key] = self._new_aliases[key] = (pair, gone_version)
+        if pair in self.rows and kind != POLICY and self.context.kind(kind).personal:
+            self.block_if_reported(self.rows[pair], key)
+
+    @cached_property
+    def _lost_reports(self) -> lost_reports.Waiting:
+        return lost_reports.waiting(self.tx)
+
+    def block_if_reported(self, row: PairRow, key: tuple[str, str, str]) -> None:
+        """Block a pair if a rollback removed a report on this kind, side and ref. `commit` reopens it."""
+        times = self._lost_reports.get(key)
+        if times and lost_reports.blocks(self.tx, self.context.cipher, row.pair.id, times):
+            row.pair.disputed = True
+            self.dirty.add(row.pair.id)
 
     def index_key(self, row: PairRow, key: bytes | None, live: bool) -> None:
         """Set a pair's current natural key. The previous key remains valid for lookups."""
@@ -199,6 +214,7 @@ class UnitOfWork(WorkingSet):
             row.read_by = "" if rereading is None else rereading.version
             # Derive the version from the clock so that it stays unique after a restore from backup.
             row.row_version = max(row.row_version + 1, int(self.now * 1e6))
+        self._reopen_lost_reports(changed)
         self._lock_new_keys(changed)
         if self._new_aliases:
             aliases = [(*key, *value) for key, value in self._new_aliases.items()]
@@ -256,6 +272,11 @@ class UnitOfWork(WorkingSet):
             from medmost.sync.pairs.reused_numbers import hold_late_arrivals  # it imports this module
 
             hold_late_arrivals(self, new_records)
+
+    def _reopen_lost_reports(self, changed: Iterable[PairRow]) -> None:
+        for row in changed:
+            if row.pair.disputed:
+                lost_reports.attach(self.tx, self.context.cipher, row, self._lost_reports)
 
     def _lock_new_keys(self, changed: Iterable[PairRow]) -> None:
         """Lock the natural keys that pairs receive, and restart if another process has just used one of them.

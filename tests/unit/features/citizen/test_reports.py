@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+import psycopg
 import pytest
 
 from medmost.config import Person
@@ -33,6 +36,9 @@ from medmost.features.status.approvals import pending_attention_items
 from medmost.store import retention
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels.citizen_reports import Topic
+from medmost.store.recovery_files import RecoveryFiles
+from medmost.store.schema.upgrade import REVISION_LOCK_CLASS
+from medmost.sync.engine.recovery import check_for_rollback, recover
 from support.documents import clinic as remd
 from support.fakes import fer_hub
 from support.fakes.remd import Register
@@ -44,11 +50,13 @@ from support.memory.patients import (
     document,
     records,
     register_patients,
+    release_stops,
     result,
     results,
     visit,
     visits,
 )
+from support.memory.systems import both_systems
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 BOTH_DATABASES = pytest.mark.parametrize("scene", ["sqlite", "postgresql"], indirect=True)
@@ -158,6 +166,73 @@ async def test_clinics_correction_removes_the_copy_of_a_reported_record(
     await here.settles()
     assert results(here, G) == ([] if correction == "delete" else [("d-1", BORIS)])
     assert "ambiguous" not in await here.states("result")
+
+
+@pytest.mark.parametrize("record_is", ["in the backup", "sent later", "queued later"])
+async def test_block_survives_a_rollback_until_the_report_is_rejected(tmp_path: Path, record_is: str) -> None:
+    systems, state, backup = both_systems(), tmp_path / "state.db", tmp_path / "backup.db"
+
+    @asynccontextmanager
+    async def run() -> AsyncIterator[Town]:
+        async with town(tmp_path, systems=systems, people=True) as here:
+            await check_for_rollback(here.context, here.database, RecoveryFiles(state))
+            yield here
+
+    async def resume(here: Town) -> Scene:
+        await here.settles()
+        await release_stops(here)
+        await here.settles()
+        return Scene(here, tmp_path)
+
+    async with run() as here:
+        await register_patients(here)
+        if record_is == "in the backup":
+            await add_result(Scene(here, tmp_path))
+    shutil.copy(state, backup)
+    async with run() as here:
+        if record_is != "in the backup":
+            here.emias.put("result", result(ANNA, "d-1"))
+            await (here.settles() if record_is == "sent later" else here.engine.poll_once())
+        await Scene(here, tmp_path).report(text="Не сдавала")
+    log = (tmp_path / "state.db.withdrawals").read_text()
+    assert not any(text in log for text in (ANNA, "сдавала"))
+
+    shutil.copy(backup, state)
+    async with run() as here:
+        scene = await resume(here)
+        assert await scene.shown() == []
+        assert len(results(here, G)) == (record_is != "queued later")
+        await here.database.write(lambda tx: recover(tx, here.context, RecoveryFiles(state)))
+        (report,) = await list_reports(scene.app, ListReports())
+        await scene.decide(report.id, confirmed=False)
+        assert [item.state for item in await scene.shown()] == ["both"]
+
+    shutil.copy(backup, state)
+    async with run() as here:
+        scene = await resume(here)
+        assert [item.state for item in await scene.shown()] == ["both"]
+        assert await list_reports(scene.app, ListReports()) == []
+
+
+async def test_record_is_blocked_only_when_no_old_release_can_clear_the_block(
+    tmp_path: Path, fresh_postgresql: Any
+) -> None:
+    """The test connection plays a process of release 0.2.0, which locks its revision while it runs."""
+    url = fresh_postgresql()
+    async with town(tmp_path, people=True, database=await PostgresqlDatabase(url).open()) as here:
+        await register_patients(here)
+        scene = Scene(here, tmp_path)
+        await add_result(scene)
+        with psycopg.connect(url, autocommit=True) as old:
+            old.execute("COMMENT ON TABLE alembic_version IS '0016'")
+            old.execute("SELECT pg_advisory_lock_shared(%s, 34)", (REVISION_LOCK_CLASS,))
+            with pytest.raises(Refused, match="MM-REPORT-UPGRADE"):
+                await scene.report()
+            await scene.report(Topic.ERROR, "Дата неверна")
+            old.execute("SELECT pg_advisory_unlock_all()")
+            await scene.report()
+        assert await scene.shown() == []
+        assert await scene.rows("SELECT obj_description('alembic_version'::regclass) > '0034'") == [(True,)]
 
 
 async def test_changes_to_a_reported_visit_do_not_reach_the_clinic(scene: Scene) -> None:

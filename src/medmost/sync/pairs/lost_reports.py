@@ -1,0 +1,78 @@
+"""Restore the "This is not my record" reports that a rollback removed (rule: rollback-stops-sending).
+
+The database may have lost the record's pair too. A report therefore waits in a setting, one for each of the
+record's refs, until a pair has that ref. The restored report has no text and no author.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import orjson
+
+from medmost.crypto.cipher import Cipher
+from medmost.domain.record import BOTH
+from medmost.store import settings
+from medmost.store.channels import citizen_reports
+from medmost.store.channels.citizen_reports import Contents, Report, Topic
+from medmost.store.records.pairs import PairRow
+from medmost.store.recovery_files import Dispute
+from medmost.store.transaction import Transaction
+
+PREFIX: Final = "recovery.report."
+Waiting = dict[tuple[str, str, str], list[float]]
+"""The creation times of the waiting reports, by kind, side and ref."""
+
+
+def log_entry(report: Report, row: PairRow) -> Dispute:
+    """Return the recovery log entry for the current state of a report."""
+    refs = {side.value: ref for side in BOTH if (ref := row.pair.side(side).ref) is not None}
+    return Dispute(report.kind, refs, report.created_at, report.blocks_record)
+
+
+def set_waiting(tx: Transaction, key: tuple[str, str, str], created_at: float, *, waits: bool) -> None:
+    name = PREFIX + orjson.dumps([*key, created_at]).decode()
+    if waits:
+        settings.set_setting(tx, name, "1")
+    else:
+        tx.execute("DELETE FROM setting WHERE name = ?", (name,))
+
+
+def waiting(tx: Transaction) -> Waiting:
+    found: Waiting = {}
+    for (name,) in tx.execute("SELECT name FROM setting WHERE name LIKE 'recovery.report.%'").fetchall():
+        kind, side, ref, created_at = orjson.loads(name.removeprefix(PREFIX))
+        found.setdefault((kind, side, ref), []).append(created_at)
+    return found
+
+
+def blocks(tx: Transaction, cipher: Cipher, pair: int, times: list[float]) -> bool:
+    """Return whether one of these waiting reports blocks a pair, because no operator has rejected it."""
+    reports = citizen_reports.of_pair(tx, cipher, pair)
+    rejected = {r.created_at for r in reports if r.topic is Topic.NOT_MINE and not r.blocks_record}
+    return not rejected.issuperset(times)
+
+
+def attach(tx: Transaction, cipher: Cipher, row: PairRow, reports: Waiting) -> None:
+    """Open the reports that wait for this pair, except those that it already has."""
+    pair = row.pair
+    if row.patient_index is None:
+        return
+    for side in BOTH:
+        key = (pair.kind, side.value, pair.side(side).ref or "")
+        for created_at in reports.pop(key, ()):
+            set_waiting(tx, key, created_at, waits=False)
+            stored = citizen_reports.of_pair(tx, cipher, pair.id)
+            if not any((r.topic, r.created_at) == (Topic.NOT_MINE, created_at) for r in stored):
+                citizen_reports.add(
+                    tx,
+                    cipher,
+                    Contents(holder="", text=""),
+                    pair=pair.id,
+                    link=0,
+                    kind=pair.kind,
+                    topic=Topic.NOT_MINE,
+                    patient=row.patient_index,
+                    author="",
+                    at=created_at,
+                )

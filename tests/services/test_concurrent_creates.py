@@ -51,6 +51,8 @@ async def workers(url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 def sample(kind: str, side: Side, **changes: Any) -> dict[str, Any]:
     """Return the sample record of a mapping with some canonical fields changed."""
     fields = {rule.name: rule.example for rule in mappings()[kind].rule.fields}
+    if kind == "slot":  # past slots are ignored
+        fields |= {name: "2099" + fields[name][4:] for name in ("starts_at", "ends_at")}
     return mappings()[kind].write(side, fields | changes, None)
 
 

@@ -1,4 +1,7 @@
-"""Tests that a slot booked in EMIAS is updated in Gosuslugi before the next poll of slots."""
+"""Tests that a slot booked in EMIAS is updated in Gosuslugi before the next poll of slots.
+
+The clock is set before the date of the sample slot, because past slots are not synchronized.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.record import Side
-from support.memory.app import Town, town
+from support.memory.app import HandClock, Town, town
 
 PATIENT = "7756410834123459"
 
@@ -25,7 +28,7 @@ async def _reads_single_records(here: Town) -> None:
 
 
 async def test_booked_slot_is_read_immediately(tmp_path: Path) -> None:
-    async with town(tmp_path) as env:
+    async with town(tmp_path, clock=HandClock()) as env:
         await env.links(PATIENT)
         for kind in ("organization", "schedule", "slot", "policy"):
             env.emias.put(kind, dict(env.context.mappings[kind].rule.sample.emias))
@@ -56,7 +59,7 @@ async def test_slot_booked_by_clinic_is_read_immediately(tmp_path: Path, end: st
         await here.engine.pollers[Side.EMIAS].poll_once("visit")
         await _reads_single_records(here)
 
-    async with town(tmp_path) as here:
+    async with town(tmp_path, clock=HandClock()) as here:
         if linked:
             await here.links(PATIENT)
         for kind in ("organization", "schedule", "slot", "policy"):

@@ -107,7 +107,8 @@ def test_copy_with_unsent_changes_is_not_recreated() -> None:
     pair.emias.now, pair.gosuslugi.makes_way = STORED | {"room": "2"}, True
     assert outcome(pair) == ({"gosuslugi": "delete"}, [])
     pair.gosuslugi.now = STORED | {"phone": "2"}
-    assert outcome(pair) == ({"gosuslugi": {"room": "2"}, "emias": {"phone": "2"}}, [])
+    # Gosuslugi has rejected the update, so nothing is sent there until the copy can be replaced.
+    assert outcome(pair) == ({"emias": {"phone": "2"}}, [])
 
 
 def test_field_left_empty_is_not_a_lost_write() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import os
+import re
 import subprocess
 import sys
 import tomllib
@@ -72,7 +73,7 @@ def test_production_wheel_excludes_demo_and_simulator(wheel: Path) -> None:
 
 def test_production_has_no_simulator_only_dependencies(tree: Path) -> None:
     lines = tomllib.loads((tree / "pyproject.toml").read_text(encoding="utf-8"))["project"]["dependencies"]
-    declared = {line.partition(">")[0].partition("[")[0].lower().replace("_", "-") for line in lines}
+    declared = {re.split(r"[>=\[]", line)[0].lower().replace("_", "-") for line in lines}
     top_level = {name.partition(".")[0] for name in imported(tree / "src")}
     used = {
         name.lower().replace("_", "-") for top in top_level for name in packages_distributions().get(top, ())

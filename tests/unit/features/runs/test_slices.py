@@ -139,7 +139,12 @@ async def test_nightly_audits_read_a_share_and_find_every_difference_within_a_ro
         assert found(await audit(app, "nightly")) == expected[:2]
 
 
-async def test_nightly_audit_checks_all_recent_changes(tmp_path: Path) -> None:
+async def test_nightly_audit_checks_all_recent_changes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The estimate of a system's clock lags by the response time, which would leave the newest changes to the
+    # next audit on a busy machine. These systems use the local clock.
+    monkeypatch.setattr(sliced, "_system_time_ms", lambda _app, _side, local: int(local * 1000) + 1)
     async with city(tmp_path) as installation, opened(installation) as app:
         await app.engine.poll_once(["organization", "schedule", "slot"])
         assert (await audit(app, "full")).healthy

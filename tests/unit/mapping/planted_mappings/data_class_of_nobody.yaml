@@ -1,5 +1,5 @@
 # kind: policy
-# says: the field names a person
+# says: this field identifies a patient
 extends: policy
 fields:
   - name: snils

@@ -49,8 +49,16 @@ def permission_denied(broker: str, permission: str) -> Transient:
         "MM-QUEUE-ACCESS",
         f"{broker}: у пользователя из queue.url нет разрешения ({permission}); "
         "пока задания читаются прямо из базы данных",
-        f"{broker}: the user in queue.url lacks a permission ({permission}); "
+        f"{broker}: the user in queue.url is missing a permission ({permission}); "
         "until it is granted, deliveries are read directly from the state database",
+    )
+
+
+def unsupported_mechanism(broker: str) -> Transient:
+    return Transient(
+        "MM-QUEUE-ACCESS",
+        f"{broker} не поддерживает выбранный механизм SASL: проверьте queue.sasl",
+        f"{broker} does not support the configured SASL mechanism: check queue.sasl",
     )
 
 

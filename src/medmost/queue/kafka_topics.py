@@ -27,7 +27,13 @@ from aiokafka.errors import (
 
 from medmost.domain.errors import Transient
 from medmost.queue.contract import TOPICS
-from medmost.queue.errors import access_denied, connection_failed, permission_denied, queue_full
+from medmost.queue.errors import (
+    access_denied,
+    connection_failed,
+    permission_denied,
+    queue_full,
+    unsupported_mechanism,
+)
 
 log = structlog.get_logger()
 NAME = "Kafka"
@@ -144,7 +150,7 @@ def translate_error(error: BaseException, permission: str = "Describe") -> Trans
     if isinstance(error, ClusterAuthorizationFailedError):
         return permission_denied(NAME, "IdempotentWrite: cluster")
     if isinstance(error, UnsupportedSaslMechanismError):
-        return permission_denied(NAME, "SASL mechanism; queue.sasl")
+        return unsupported_mechanism(NAME)
     if isinstance(error, _ACCESS_ERRORS):
         return access_denied(NAME)
     if type(error).__name__.startswith(_FULL_ERROR_PREFIXES):

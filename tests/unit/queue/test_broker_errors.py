@@ -5,7 +5,11 @@ from __future__ import annotations
 import socket
 
 import pytest
-from aiokafka.errors import GroupAuthorizationFailedError, TopicAuthorizationFailedError
+from aiokafka.errors import (
+    GroupAuthorizationFailedError,
+    TopicAuthorizationFailedError,
+    UnsupportedSaslMechanismError,
+)
 
 from medmost.domain.errors import Transient
 from medmost.queue.kafka import Kafka
@@ -40,3 +44,9 @@ def test_missing_kafka_permission_is_named(error: Exception, expected: str) -> N
     assert translated.code == "MM-QUEUE-ACCESS"
     assert expected in translated.en
     assert "password" not in translated.en
+
+
+def test_unsupported_sasl_mechanism_is_not_reported_as_a_permission() -> None:
+    message = translate_error(UnsupportedSaslMechanismError()).en
+    assert "queue.sasl" in message
+    assert "permission" not in message

@@ -75,7 +75,7 @@ def newest_generation(files: RecoveryFiles) -> int:
 
 
 def _replay(tx: Transaction, context: Context, entries: Sequence[Entry]) -> list[int]:
-    """Apply the entries that the database lacks. Return the IDs of the links revoked."""
+    """Apply the entries that the database is missing. Return the IDs of the links revoked."""
     if not entries:
         return []
     applied = {id_ for (id_,) in tx.execute("SELECT id FROM erasure")}

@@ -11,13 +11,14 @@ unexport PYTHONDONTWRITEBYTECODE
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
 install = $(BIN)/uv pip install --quiet --python $(BIN)/python $(1) || $(PIP) $(1)
 
-.PHONY: help setup production setup-dev system services demo test check docs bench bench-peers city performance migration fhir simulate booking register chaos mutants malformed former lock release weaknesses clean
+.PHONY: help setup production setup-dev system services demo test check translations docs bench bench-peers city performance migration fhir simulate booking register chaos mutants malformed former lock release weaknesses clean
 .DEFAULT_GOAL := help
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | column -t -s $$'\t'
 
 setup: .venv/.runtime ## create the virtual environment with the runtime dependencies
+	@$(BIN)/python hatch_build.py
 production: ## install medmost without the simulator in a new .venv, for a server
 	rm -rf .venv build/production
 	$(MAKE) .venv/bin/uv
@@ -25,6 +26,7 @@ production: ## install medmost without the simulator in a new .venv, for a serve
 	$(call install,--require-hashes -r build/production/requirements.txt)
 	$(call install,--no-deps --no-build-isolation ./build/production)
 setup-dev: .venv/.dev ## like setup, plus the dependencies for tests and checks
+	@$(BIN)/python hatch_build.py
 
 .venv/bin/python:
 	$(PYTHON) -m venv .venv
@@ -56,14 +58,18 @@ test: setup-dev ## run all tests
 SECRETS := $(BIN)/kingfisher scan --quiet --no-validate --no-update-check --git-history none \
 	--exclude __pycache__ --skip-regex 'PEM \(-----BEGIN'
 
-check: setup-dev ## run ruff and mypy --strict, and check import layers, dependencies, secrets and generated documents
-	$(BIN)/ruff check src tests benchmarks tools docs
-	$(BIN)/ruff format --check src tests benchmarks tools docs
+check: setup-dev ## run ruff and mypy --strict, and check import layers, dependencies, secrets, translations and generated documents
+	$(BIN)/ruff check src tests benchmarks tools docs hatch_build.py
+	$(BIN)/ruff format --check src tests benchmarks tools docs hatch_build.py
 	$(BIN)/mypy
 	$(BIN)/lint-imports
 	$(BIN)/deptry src
 	$(SECRETS) src tests docs deploy tools benchmarks .ci
+	$(BIN)/python -m tools.translations --check
 	$(BIN)/python docs/build.py --check
+
+translations: setup-dev ## add new messages to the translation catalogs and remove unused ones
+	$(BIN)/python -m tools.translations $(ARGS)
 
 docs: setup-dev ## build the documentation into site/
 	$(BIN)/python docs/build.py

@@ -11,7 +11,7 @@ CMD ["run"]
 
 FROM base AS source
 WORKDIR /opt/medmost
-COPY pyproject.toml requirements.txt README.md README.ru.md LICENSE ./
+COPY pyproject.toml hatch_build.py requirements.txt README.md README.ru.md LICENSE ./
 COPY docs ./docs
 COPY src ./src
 COPY tools/production.py ./tools/

@@ -11,6 +11,7 @@ from collections.abc import Generator, Iterator
 from contextlib import suppress
 
 import pytest
+from hatch_build import compile_catalogs
 
 from services import brokers
 from support.databases import FreshDatabase, databases
@@ -49,6 +50,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
     The servers are shared by the entire run. The main process chooses their directory and stops them.
     """
+    compile_catalogs()  # a catalog may have changed since the installation
     _use_default_language()
     if "TMPDIR" not in os.environ:
         _use_tmpfs()

@@ -12,7 +12,15 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).parent.parent
-PARTS = ("README.md", "README.ru.md", "LICENSE", "pyproject.toml", "requirements.txt", "src")
+PARTS = (
+    "README.md",
+    "README.ru.md",
+    "LICENSE",
+    "pyproject.toml",
+    "hatch_build.py",
+    "requirements.txt",
+    "src",
+)
 ONLY_TO_TRY = ("src/medmost_stand", "src/medmost_demo", "src/medmost/cli/demo.py")
 LIBRARIES = ("mimesis", "ruamel-yaml")
 """The libraries that only the simulator and the demo import."""

@@ -15,6 +15,8 @@ from __future__ import annotations
 
 from typing import Literal
 
+from medmost.translation import Message
+
 Meaning = Literal[
     "stale", "unknown_parent", "slot_taken", "duplicate", "this_record", "page_expired", "busy", "wait"
 ]
@@ -25,9 +27,17 @@ Each system's definition file maps its error codes to these values.
 
 
 class MedmostError(Exception):
-    """Base class for user-facing errors, with a code and a message in Russian and English."""
+    """Base class for user-facing errors, with a code and a message in Russian and English.
 
-    def __init__(self, code: str, ru: str, en: str) -> None:
+    medmost itself passes a translated message: ``MedmostError(code, _("text"))``. A custom system class has
+    no entries in the catalog, so it passes both texts: ``MedmostError(code, ru, en)``.
+    """
+
+    def __init__(self, code: str, ru: Message | str, en: str | None = None) -> None:
+        if isinstance(ru, Message):
+            ru, en = ru
+        elif en is None:
+            raise TypeError("expected a Message, or a Russian and an English text")
         super().__init__(f"{code}: {en}")
         self.code = code
         self.ru = ru
@@ -48,8 +58,8 @@ class Transient(MedmostError):
     def __init__(
         self,
         code: str,
-        ru: str,
-        en: str,
+        ru: Message | str,
+        en: str | None = None,
         *,
         retry_after: float | None = None,
         arrived: bool = True,
@@ -71,8 +81,8 @@ class Refused(MedmostError):
     def __init__(
         self,
         code: str,
-        ru: str,
-        en: str,
+        ru: Message | str,
+        en: str | None = None,
         *,
         said: str = "",
         reason: str = "",

@@ -16,6 +16,7 @@ DOMAIN_TESTS = """
 words merge pairing pairing_doubt identity guard history values pacing traffic schedule evidence rollout
 double_entry places reassigned_pairs kinds typed paths mapping_picked stages policy_checks
 waiting plain_slips taking_back contact_addresses restore_rules consent_rules xml_text record_bounds
+error_messages
 """.split()
 NEEDS_APP = "planned_work or one_of_many"
 """Tests in these files that start the whole application, which the domain does not need."""

@@ -1,0 +1,106 @@
+"""Translation of messages with gettext.
+
+The source code contains the English text, and `locale/ru/LC_MESSAGES/*.po` contain the Russian text::
+
+    from medmost.translation import gettext as _
+
+    raise Fatal("MM-CFG-FILE", _("cannot read {path}").format(path=path))
+
+There is no active language, because the reader of a message is often unknown when it is created. For example,
+a worker stores an error that two operators later view in different languages. `gettext` therefore returns a
+`Message` with both texts, and the code that displays it selects one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import cached_property
+from gettext import GNUTranslations, NullTranslations
+from pathlib import Path
+from typing import NamedTuple, Protocol
+
+_ENGLISH = NullTranslations()
+
+
+class Bilingual(Protocol):
+    """An object with a Russian and an English text, such as a message, an error or a title from a file."""
+
+    @property
+    def ru(self) -> str: ...
+    @property
+    def en(self) -> str: ...
+
+
+class Message(NamedTuple):
+    """A text in Russian and English."""
+
+    ru: str
+    en: str
+
+    @classmethod
+    def of(cls, source: Bilingual) -> Message:
+        """Return the message of an error, or the texts of another bilingual object."""
+        return cls(source.ru, source.en)
+
+    def text(self, lang: str) -> str:
+        """Return the text in the given language."""
+        return self.en if lang == "en" else self.ru
+
+    def format(self, /, **values: object) -> Message:
+        """Fill in the placeholders like `str.format`. A `Bilingual` value is inserted in the same language.
+
+        Call this only on a template. A formatted message may contain braces that came from a value.
+        """
+        ru = {name: getattr(value, "ru", value) for name, value in values.items()}
+        en = {name: getattr(value, "en", value) for name, value in values.items()}
+        return Message(self.ru.format_map(ru), self.en.format_map(en))
+
+    def as_dict(self) -> dict[str, str]:
+        """Return the texts by language, as they appear in JSON."""
+        return {"ru": self.ru, "en": self.en}
+
+
+class Domain:
+    """A gettext domain. Its compiled catalog is loaded on first use."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+
+    @cached_property
+    def _russian(self) -> GNUTranslations:
+        path = Path(__file__).parent / "locale" / "ru" / "LC_MESSAGES" / f"{self.name}.mo"
+        with path.open("rb") as file:  # in a source checkout, `make setup` compiles it
+            return GNUTranslations(file)
+
+    def translations(self, lang: str) -> NullTranslations:
+        """Return the standard library's translations object for one language."""
+        return _ENGLISH if lang == "en" else self._russian
+
+    def gettext(self, message: str) -> Message:
+        """Return an English message together with its translation."""
+        return Message(self._russian.gettext(message), message)
+
+    def pgettext(self, context: str, message: str) -> Message:
+        """Like `gettext`, for an English message whose translation depends on the context."""
+        return Message(self._russian.pgettext(context, message), message)
+
+
+_MESSAGES = Domain("messages")
+gettext = _MESSAGES.gettext
+pgettext = _MESSAGES.pgettext
+
+
+def gettext_noop(message: str) -> str:
+    """Mark a message for extraction without translating it."""
+    return message
+
+
+def verbatim(text: str) -> Message:
+    """Return a message that is the same in both languages, such as a name or a layout of placeholders."""
+    return Message(text, text)
+
+
+def join(separator: str, messages: Iterable[Bilingual]) -> Message:
+    """Join messages like `str.join`."""
+    parts = list(messages)
+    return Message(separator.join(part.ru for part in parts), separator.join(part.en for part in parts))

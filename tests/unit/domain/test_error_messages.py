@@ -1,0 +1,18 @@
+"""Tests for the two ways to give an error its message."""
+
+import pytest
+
+from medmost.domain.errors import Fatal, MedmostError, Refused, Transient
+from medmost.translation import Message
+
+
+@pytest.mark.parametrize("error_class", [MedmostError, Transient, Refused, Fatal])
+def test_error_accepts_a_message_or_two_texts(error_class: type[MedmostError]) -> None:
+    for error in (
+        error_class("MM-TEST-CODE", Message("сбой {}", "failure {}")),
+        error_class("MM-TEST-CODE", "сбой {}", "failure {}"),
+        error_class(code="MM-TEST-CODE", ru="сбой {}", en="failure {}"),
+    ):
+        assert (error.ru, error.en, str(error)) == ("сбой {}", "failure {}", "MM-TEST-CODE: failure {}")
+    with pytest.raises(TypeError):
+        error_class("MM-TEST-CODE", "an untranslated text")

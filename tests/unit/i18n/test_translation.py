@@ -1,0 +1,61 @@
+"""Tests for translated messages, and for the tools that compile and check the catalogs."""
+
+from __future__ import annotations
+
+import os
+from gettext import GNUTranslations
+from pathlib import Path
+
+import pytest
+from hatch_build import compile_catalogs
+from tools.translations import HEADER, Entry, problems, updated
+
+from medmost.domain.errors import Fatal
+from medmost.translation import Message, join, verbatim
+
+USED = [Entry(None, "no file {path}")]
+COMPLETE = HEADER + 'msgid "no file {path}"\nmsgstr "нет файла {path}"\n'
+
+
+def test_bilingual_values_are_inserted_in_the_same_language() -> None:
+    cause = Fatal("MM-TEST-CAUSE", "нет доступа", "access denied")
+    message = Message("{count} раз: {cause}", "{cause} ({count})").format(count=2, cause=cause)
+    assert message == ("2 раз: нет доступа", "access denied (2)")
+    assert join("; ", [cause, verbatim("x")]) == ("нет доступа; x", "access denied; x")
+
+
+def test_values_are_not_interpreted_as_templates() -> None:
+    inner = verbatim("{value}").format(value="{other} {0.__class__} %s }")
+    assert verbatim("{inner}{other}").format(inner=inner, other="!").en == "{other} {0.__class__} %s }!"
+
+
+@pytest.mark.parametrize(
+    ("catalog", "expected"),
+    [
+        (COMPLETE, []),
+        (HEADER, ["missing"]),
+        (updated(HEADER, USED), ["not translated"]),
+        (COMPLETE.replace('msgid "no', '#, fuzzy\nmsgid "no'), ["marked as fuzzy"]),
+        (COMPLETE.replace("файла {path}", "файла {file}"), ["the translation has different placeholders"]),
+        (COMPLETE + '\nmsgid "old"\nmsgstr "старое"\n', ["obsolete"]),
+        (COMPLETE + '\n#~ msgid "old"\n#~ msgstr "старое"\n', ["not sorted or not in the standard format"]),
+    ],
+    ids=["complete", "missing", "empty", "fuzzy", "placeholders", "unused", "commented-out"],
+)
+def test_check_reports_each_defect_of_a_catalog(catalog: str, expected: list[str]) -> None:
+    assert [problem.partition(":")[0] for problem in problems(catalog, USED)] == expected
+
+
+def test_update_keeps_translations_and_removes_unused_messages() -> None:
+    assert updated(COMPLETE + '\nmsgid "old"\nmsgstr "старое"\n', USED) == COMPLETE
+
+
+def test_edited_catalog_is_compiled_again(tmp_path: Path) -> None:
+    source, compiled = tmp_path / "test.po", tmp_path / "test.mo"
+    source.write_text(COMPLETE, encoding="utf-8")
+    compile_catalogs(tmp_path)
+    os.utime(compiled, (0, 0))
+    source.write_text(COMPLETE.replace("нет файла", "не найден файл"), encoding="utf-8")
+    compile_catalogs(tmp_path)
+    with compiled.open("rb") as file:
+        assert GNUTranslations(file).gettext("no file {path}") == "не найден файл {path}"

@@ -1,0 +1,153 @@
+"""Update the translation catalogs from the source code: `python -m tools.translations [--check] [DOMAIN...]`.
+
+New messages are added without a translation, and unused messages are removed. With `--check`, nothing is
+written, and the exit status is 1 if a catalog is incomplete or out of date.
+"""
+
+from __future__ import annotations
+
+import argparse
+import ast
+import io
+import re
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cache
+from pathlib import Path
+from string import Formatter
+from typing import NamedTuple
+
+from babel.messages.catalog import Catalog
+from babel.messages.pofile import read_po, write_po
+from hatch_build import LOCALE, compile_catalogs
+
+ROOT = Path(__file__).parent.parent
+PACKAGES = (ROOT / "src" / "medmost", ROOT / "src" / "medmost_demo")
+CATALOGS = LOCALE / "ru" / "LC_MESSAGES"
+HEADER = r"""# Russian translations. Run `make translations` to add new messages and remove unused ones.
+msgid ""
+msgstr ""
+"Language: ru\n"
+"Content-Type: text/plain; charset=utf-8\n"
+"Content-Transfer-Encoding: 8bit\n"
+"Plural-Forms: nplurals=3; plural=(n%10==1 && n%100!=11 ? 0 : "
+"n%10>=2 && n%10<=4 && (n%100<10 || n%100>=20) ? 1 : 2);\n"
+
+"""
+
+
+class Entry(NamedTuple):
+    """A message that the source code uses."""
+
+    context: str | None
+    message: str
+    plural: str | None = None
+
+
+@cache
+def python_modules() -> dict[Path, ast.Module]:
+    paths = sorted(path for package in PACKAGES for path in package.rglob("*.py"))
+    return {path: ast.parse(path.read_text(encoding="utf-8")) for path in paths}
+
+
+@cache
+def _python_calls() -> list[tuple[Path, str, ast.Call]]:
+    """Return the file, the name of the function and the node of each call in the source code."""
+    return [
+        (path, ast.unparse(node.func), node)
+        for path, module in python_modules().items()
+        for node in ast.walk(module)
+        if isinstance(node, ast.Call) and isinstance(getattr(node.func, "value", node.func), ast.Name)
+    ]
+
+
+def python_messages(functions: Mapping[str, tuple[str, ...]]) -> Iterator[Entry]:
+    """Yield the messages that are passed to `functions`, which maps names to the roles of the arguments."""
+    for path, name, call in _python_calls():
+        if roles := functions.get(name):
+            arguments = call.args[: len(roles)]
+            if not all(isinstance(argument, ast.Constant) for argument in arguments):
+                raise SystemExit(f"{path}:{call.lineno}: {name}() requires string literals")
+            texts = dict(zip(roles, map(ast.literal_eval, arguments), strict=True))
+            yield Entry(texts.get("context"), texts["message"], texts.get("plural"))
+
+
+DOMAINS: dict[str, Callable[[], Iterable[Entry]]] = {
+    "messages": lambda: python_messages({"_": ("message",), "pgettext": ("context", "message")}),
+}
+"""The function that extracts the messages of each catalog."""
+
+
+def updated(text: str, entries: Iterable[Entry]) -> str:
+    """Return the text of a catalog that contains exactly `entries`, with the translations from `text`."""
+    old, new = _parse(text), Catalog(locale="ru")
+    for context, message, plural in set(entries):
+        key = (message, plural) if plural else message
+        if known := old.get(message, context):
+            flags = known.flags & {"fuzzy"}
+            new.add(key, known.string, flags=flags, user_comments=known.user_comments, context=context)
+        else:
+            new.add(key, context=context)
+    for entry in new:
+        entry.flags &= {"fuzzy"}  # Babel guesses format flags, and its guesses vary between versions
+    output = io.BytesIO()
+    write_po(output, new, width=0, omit_header=True, sort_output=True)
+    return HEADER + output.getvalue().decode().rstrip("\n") + "\n"
+
+
+def problems(text: str, entries: Iterable[Entry]) -> Iterator[str]:
+    """Yield a description of each defect of the catalog `text`, given the messages that are in use."""
+    used, catalog = set(entries), _parse(text)
+    present = set()
+    for entry in catalog:
+        if not entry.id:
+            continue
+        originals = entry.id if entry.pluralizable else (entry.id,)
+        translations = entry.string if entry.pluralizable else (entry.string,)
+        present.add(Entry(entry.context, *originals))
+        if not all(translations):
+            yield f"not translated: {originals[0]!r}"
+        elif entry.fuzzy:
+            yield f"marked as fuzzy: {originals[0]!r}"
+        elif any(placeholders(translation) != placeholders(originals[-1]) for translation in translations):
+            yield f"the translation has different placeholders: {originals[0]!r}"
+    yield from sorted(f"missing: {entry.message!r}" for entry in used - present)
+    yield from sorted(f"obsolete: {entry.message!r}" for entry in present - used)
+    if used == present and text != updated(text, used):
+        yield "not sorted or not in the standard format"
+
+
+def placeholders(text: str) -> set[str]:
+    """Return the names of the `{name}` and `%(name)s` placeholders in a text."""
+    names = set(re.findall(r"%\(\w+\)", text))
+    try:
+        return names | {name for _, name, _, _ in Formatter().parse(text) if name is not None}
+    except ValueError:  # a text that is never formatted may contain a single brace
+        return names | {"unbalanced braces"}
+
+
+def _parse(text: str) -> Catalog:
+    return read_po(io.StringIO(text), abort_invalid=True)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--check", action="store_true", help="only report problems")
+    parser.add_argument("domains", nargs="*", default=list(DOMAINS), metavar="DOMAIN")
+    options = parser.parse_args()
+    errors = []
+    for domain in options.domains:
+        path, entries = CATALOGS / f"{domain}.po", list(DOMAINS[domain]())
+        text = path.read_text(encoding="utf-8") if path.exists() else HEADER
+        if not options.check:
+            text = updated(text, entries)
+            path.write_text(text, encoding="utf-8")
+        errors += [f"{path.relative_to(ROOT)}: {problem}" for problem in problems(text, entries)]
+    if not options.check:
+        compile_catalogs()
+    sys.stderr.writelines(f"{error}\n" for error in errors)
+    return 1 if errors else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

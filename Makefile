@@ -22,9 +22,12 @@ setup: .venv/.runtime ## create the virtual environment with the runtime depende
 production: ## install medmost without the simulator in a new .venv, for a server
 	rm -rf .venv build/production
 	$(MAKE) .venv/bin/uv
+	$(call install,--require-hashes -r requirements.txt)
 	$(BIN)/python tools/production.py build/production
-	$(call install,--require-hashes -r build/production/requirements.txt)
-	$(call install,--no-deps --no-build-isolation ./build/production)
+	rm -rf .venv # it contains the build tools and the simulator's dependencies
+	$(MAKE) .venv/bin/uv
+	$(call install,--require-hashes -r requirements-production.txt)
+	$(call install,--no-deps build/production/*.whl)
 setup-dev: .venv/.dev ## like setup, plus the dependencies for tests and checks
 	@$(BIN)/python hatch_build.py
 
@@ -127,6 +130,8 @@ former: setup-dev ## test that the previous release still works with its databas
 COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header
 lock: setup-dev ## regenerate the hashed lock files; ARGS=--upgrade selects the latest versions
 	$(COMPILE) $(ARGS) pyproject.toml build-requirements.in -o requirements.txt
+	$(BIN)/python tools/production.py --dependencies \
+		| $(COMPILE) $(ARGS) --no-annotate -c requirements.txt - -o requirements-production.txt
 	$(COMPILE) $(ARGS) -c requirements.txt --group dev -o requirements-dev.txt
 	$(COMPILE) $(ARGS) --group release -o requirements-release.txt
 	echo uv | $(COMPILE) - -o requirements-installer.txt

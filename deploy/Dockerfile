@@ -1,6 +1,6 @@
-# medmost in an image: the locked dependencies, then the package. Build from the root of the project:
+# Build from the root of the project:
 #   docker build -f deploy/Dockerfile --target production -t medmost .   for a server
-#   docker build -f deploy/Dockerfile -t medmost .                       with the stand, too: `medmost-stand`
+#   docker build -f deploy/Dockerfile -t medmost .                       with the simulator and the demo
 FROM python:3.11-slim-bookworm AS base
 RUN apt-get update && apt-get install --yes --no-install-recommends openssl libengine-gost-openssl \
     && rm -rf /var/lib/apt/lists/*
@@ -9,26 +9,27 @@ ENV MEDMOST_CONFIG=/etc/medmost PYTHONUNBUFFERED=1
 ENTRYPOINT ["medmost"]
 CMD ["run"]
 
-FROM base AS source
+# All dependencies, including those of the simulator and the build.
+FROM base AS dependencies
+COPY requirements.txt /opt/medmost/
+RUN pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements.txt
+
+FROM dependencies AS build
 WORKDIR /opt/medmost
-COPY pyproject.toml hatch_build.py requirements.txt README.md README.ru.md LICENSE ./
-COPY docs ./docs
-COPY src ./src
-COPY tools/production.py ./tools/
-RUN python tools/production.py /opt/production
+COPY . .
+RUN python tools/production.py /opt/wheels/production \
+    && pip wheel --no-cache-dir --no-deps --no-build-isolation --wheel-dir /opt/wheels/full .
 
 FROM base AS production
-COPY --from=source /opt/production/requirements.txt /opt/medmost/
-RUN pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements.txt
-COPY --from=source /opt/production /opt/medmost
-RUN pip install --no-cache-dir --no-deps --no-build-isolation /opt/medmost
+COPY requirements-production.txt /opt/medmost/
+RUN pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements-production.txt
+COPY --from=build /opt/wheels/production /opt/wheels
+RUN pip install --no-cache-dir --no-deps /opt/wheels/*.whl
 USER medmost
 WORKDIR /etc/medmost
 
-FROM base
-COPY requirements.txt /opt/medmost/
-RUN pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements.txt
-COPY --from=source /opt/medmost /opt/medmost
-RUN pip install --no-cache-dir --no-deps --no-build-isolation /opt/medmost
+FROM dependencies
+COPY --from=build /opt/wheels/full /opt/wheels
+RUN pip install --no-cache-dir --no-deps /opt/wheels/*.whl
 USER medmost
 WORKDIR /etc/medmost

@@ -1,69 +1,50 @@
-"""Copy the source code without the simulator and the demo: `python tools/production.py TARGET`.
+"""Build the wheel for servers, which has neither the simulator nor the demo.
 
-Libraries that only those two need are also removed. The release wheel, the container image and `make
-production` are built from this copy. The script needs only the standard library.
+`pip install .` installs everything, because the project depends on its own `simulator` extra. This script
+builds the same project without that extra and the code that needs it. The release, the container image and
+`make production` install the result, with the dependencies in `requirements-production.txt`.
 """
 
 from __future__ import annotations
 
-import re
-import shutil
-import sys
+import argparse
+import tomllib
 from pathlib import Path
+from typing import Any
+
+from hatchling.builders.wheel import WheelBuilder
 
 ROOT = Path(__file__).parent.parent
-PARTS = (
-    "README.md",
-    "README.ru.md",
-    "LICENSE",
-    "pyproject.toml",
-    "hatch_build.py",
-    "requirements.txt",
-    "src",
-)
-ONLY_TO_TRY = ("src/medmost_stand", "src/medmost_demo", "src/medmost/cli/demo.py")
-LIBRARIES = ("mimesis", "ruamel-yaml")
-"""The libraries that only the simulator and the demo import."""
 
 
-def copy_for_production(source: Path, target: Path) -> None:
-    """Create the copy in `target`, which must not exist. Symbolic links to help pages become files."""
-    target.mkdir(parents=True)
-    for name in PARTS:
-        if (source / name).is_dir():
-            shutil.copytree(source / name, target / name, ignore=shutil.ignore_patterns("__pycache__"))
-        elif (source / name).exists():  # the source distribution has no lock file
-            shutil.copy2(source / name, target / name)
-    for name in ONLY_TO_TRY:
-        shutil.rmtree(target / name) if (target / name).is_dir() else (target / name).unlink()
-    project = target / "pyproject.toml"
-    project.write_text(_strip_pyproject(project.read_text(encoding="utf-8")), encoding="utf-8")
-    if (locked := target / "requirements.txt").exists():
-        locked.write_text(
-            _strip_requirements(LIBRARIES, locked.read_text(encoding="utf-8")), encoding="utf-8"
-        )
+def production_config(root: Path) -> dict[str, Any]:
+    """Return the contents of `pyproject.toml` without the simulator and the demo."""
+    config = tomllib.loads((root / "pyproject.toml").read_text(encoding="utf-8"))
+    project, wheel = config["project"], config["tool"]["hatch"]["build"]["targets"]["wheel"]
+    project["dependencies"].remove("medmost[simulator]")
+    del project["optional-dependencies"], project["scripts"]["medmost-stand"]
+    wheel.update(packages=["src/medmost"], exclude=["/src/medmost/cli/demo.py"])
+    return config
 
 
-def _strip_pyproject(text: str) -> str:
-    """Remove the simulator's and the demo's packages, command, libraries and extra from pyproject.toml."""
-    for pattern in (
-        r', "src/medmost_stand", "src/medmost_demo"',
-        r'medmost-stand = "[^"\n]*"\n',
-        r"\[project\.optional-dependencies\]\nrules = [^\n]*\n",
-        *(rf'  "{name}[^"\n]*",\n' for name in LIBRARIES),
-    ):
-        text, count = re.subn(pattern, "", text)
-        if count != 1:
-            raise SystemExit(f"pyproject.toml has changed: expected one match for {pattern}, found {count}")
-    return text
+def build_wheel(root: Path, target: Path) -> Path:
+    """Build the project in `root`, and return the path of the wheel in the directory `target`."""
+    builder = WheelBuilder(str(root), config=production_config(root))
+    [wheel] = builder.build(directory=str(target.resolve()), versions=["standard"])
+    return Path(wheel)
 
 
-def _strip_requirements(names: tuple[str, ...], locked: str) -> str:
-    """Remove libraries from a lock file. Each entry is an unindented line followed by indented lines."""
-    return re.sub(rf"(?m)^(?:{'|'.join(names)})==.*\n(?:[ \t].*\n)*", "", locked)
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    action = parser.add_mutually_exclusive_group(required=True)
+    action.add_argument("target", nargs="?", type=Path, help="directory to write the wheel to")
+    action.add_argument("--dependencies", action="store_true", help="print the wheel's dependencies instead")
+    args = parser.parse_args()
+    if args.dependencies:
+        print(*production_config(ROOT)["project"]["dependencies"], sep="\n")
+    else:
+        print(build_wheel(ROOT, args.target))
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2:
-        sys.exit("python tools/production.py TARGET")
-    copy_for_production(ROOT, Path(sys.argv[1]))
+    main()

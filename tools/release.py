@@ -24,11 +24,10 @@ from pathlib import Path
 from typing import Any
 
 from tools import libraries
-from tools.production import copy_for_production
 
 ROOT = Path(__file__).parent.parent
 UV = Path(sys.executable).with_name("uv")
-BUILD = "import sys; from hatchling import build; print(getattr(build, 'build_' + sys.argv[1])(sys.argv[2]))"
+BUILD_SDIST = "import sys; from hatchling import build; print(build.build_sdist(sys.argv[1]))"
 
 
 class NotReady(Exception):
@@ -53,10 +52,9 @@ def main(root: Path = ROOT) -> int:
     with tempfile.TemporaryDirectory(prefix="medmost-release-") as folder:
         tools, installed = Path(folder) / "tools", Path(folder) / "installed"
         install(tools, "--require-hashes", "-r", str(root / "requirements-release.txt"))
-        copy_for_production(root, Path(folder) / "source")
-        install(installed, "--require-hashes", "-r", f"{folder}/source/requirements.txt")
+        install(installed, "--require-hashes", "-r", str(root / "requirements-production.txt"))
         install(installed, "--no-deps", str(wheel), new=False)
-        write_components(tools, installed, Path(folder) / "source", target / f"medmost-{version}")
+        write_components(tools, installed, root, target / f"medmost-{version}")
         write_checksums(target)
         for path in sorted(target.iterdir()):
             print(path.relative_to(root))
@@ -92,12 +90,11 @@ def build_packages(root: Path, target: Path) -> Path:
     The files in both archives have the timestamp of the commit.
     """
     timestamp = {"SOURCE_DATE_EPOCH": run("git", "log", "-1", "--format=%ct", cwd=root)}
-    source = target / run(sys.executable, "-c", BUILD, "sdist", str(target), cwd=root, **timestamp)
+    source = target / run(sys.executable, "-c", BUILD_SDIST, str(target), cwd=root, **timestamp)
     with tempfile.TemporaryDirectory(prefix="medmost-release-") as folder:
         shutil.unpack_archive(source, folder)
-        unpacked, tree = Path(folder) / source.name.removesuffix(".tar.gz"), Path(folder) / "production"
-        copy_for_production(unpacked, tree)
-        return target / run(sys.executable, "-c", BUILD, "wheel", str(target), cwd=tree, **timestamp)
+        unpacked = Path(folder) / source.name.removesuffix(".tar.gz")
+        return Path(run(sys.executable, "tools/production.py", str(target), cwd=unpacked, **timestamp))
 
 
 def install(folder: Path, *arguments: str, new: bool = True) -> None:

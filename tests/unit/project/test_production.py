@@ -4,22 +4,22 @@ from __future__ import annotations
 
 import ast
 import os
-import re
 import subprocess
 import sys
-import tomllib
 import zipfile
 from collections.abc import Iterator
-from importlib.metadata import packages_distributions
+from importlib.metadata import distributions, packages_distributions
 from pathlib import Path
 
 import pytest
-from tools.production import LIBRARIES, ONLY_TO_TRY, copy_for_production
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+from tools.libraries import locked_in
 
 from support.paths import ROOT
 
 UV = Path(sys.executable).with_name("uv")
-BUILD = "import sys; from hatchling import build; print(build.build_wheel(sys.argv[1]))"
+EXCLUDED_PACKAGES = ("medmost_stand", "medmost_demo")
 NEEDED_BY_OTHERS = {"multidict", "tzdata"}
 """Indirect dependencies, required by aiohttp and zoneinfo."""
 
@@ -33,68 +33,71 @@ def run(*args: object, cwd: Path) -> str:
 
 
 @pytest.fixture(scope="module")
-def tree(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    target = tmp_path_factory.mktemp("production") / "medmost"
-    copy_for_production(ROOT, target)
-    return target
+def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return Path(run(sys.executable, "tools/production.py", tmp_path_factory.mktemp("production"), cwd=ROOT))
 
 
 @pytest.fixture(scope="module")
-def wheel(tree: Path) -> Path:
-    return tree.parent / run(sys.executable, "-c", BUILD, tree.parent, cwd=tree)
+def imports(wheel: Path) -> dict[str, set[str]]:
+    """Return the modules that each Python file of the wheel imports."""
+    with zipfile.ZipFile(wheel) as packed:
+        return {name: set(imported(packed.read(name))) for name in packed.namelist() if name.endswith(".py")}
 
 
-def imported(folder: Path) -> Iterator[str]:
-    for path in folder.rglob("*.py"):
-        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
-            if isinstance(node, ast.Import):
-                yield from (alias.name for alias in node.names)
-            elif isinstance(node, ast.ImportFrom):
-                yield node.module or ""
+def imported(source: bytes) -> Iterator[str]:
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Import):
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            yield node.module or ""
+
+
+def dependencies(wheel: Path) -> set[str]:
+    [distribution] = distributions(path=[str(wheel)])
+    return {canonicalize_name(Requirement(line).name) for line in distribution.requires or ()}
+
+
+def locked(name: str) -> dict[str, str]:
+    return locked_in((ROOT / name).read_text(encoding="utf-8"))
 
 
 def test_production_wheel_excludes_demo_and_simulator(wheel: Path) -> None:
-    with zipfile.ZipFile(wheel) as packed:
-        names = packed.namelist()
-        (metadata,) = (name for name in names if name.endswith("/METADATA"))
-        (entry_points,) = (name for name in names if name.endswith("/entry_points.txt"))
-        assert packed.read(entry_points).decode().split() == [
-            "[console_scripts]",
-            "medmost",
-            "=",
-            "medmost.cli.start:main",
-        ]
-        headers = packed.read(metadata).decode().partition("\n\n")[0]
-    excluded = [name.removeprefix("src/") for name in ONLY_TO_TRY]
-    assert [name for name in names if name.startswith(tuple(excluded))] == []
+    [distribution] = distributions(path=[str(wheel)])
+    assert [entry.name for entry in distribution.entry_points] == ["medmost"]
+    names = [str(path) for path in distribution.files or ()]
+    assert [name for name in names if name.startswith((*EXCLUDED_PACKAGES, "medmost/cli/demo.py"))] == []
     assert "medmost/console/help/ru/recovery.md" in names
-    assert [name for name in LIBRARIES if name in headers] == []
 
 
-def test_production_has_no_simulator_only_dependencies(tree: Path) -> None:
-    lines = tomllib.loads((tree / "pyproject.toml").read_text(encoding="utf-8"))["project"]["dependencies"]
-    declared = {re.split(r"[>=\[]", line)[0].lower().replace("_", "-") for line in lines}
-    top_level = {name.partition(".")[0] for name in imported(tree / "src")}
-    used = {
-        name.lower().replace("_", "-") for top in top_level for name in packages_distributions().get(top, ())
-    }
-    assert declared - used - NEEDED_BY_OTHERS == set()
+def test_production_has_no_simulator_only_dependencies(wheel: Path, imports: dict[str, set[str]]) -> None:
+    top_level = {name.partition(".")[0] for names in imports.values() for name in names} - {"medmost"}
+    providers = packages_distributions()
+    used = {canonicalize_name(name) for top in top_level for name in providers.get(top, ())}
+    assert dependencies(wheel) - used - NEEDED_BY_OTHERS == set()
+
+
+def test_production_lock_file_has_the_tested_versions_and_no_build_tools(wheel: Path) -> None:
+    production = locked("requirements-production.txt")
+    assert production.items() < locked("requirements.txt").items(), "run `make lock`"
+    assert dependencies(wheel) <= production.keys(), "run `make lock`"
+    assert not {"hatchling", "mimesis", "ruamel-yaml"} & production.keys()
 
 
 @pytest.mark.slow
-def test_production_package_works_without_the_excluded_code(tree: Path, wheel: Path) -> None:
-    folder = tree.parent / "venv"
-    run(UV, "venv", "--quiet", "--python", sys.executable, folder, cwd=tree)
+def test_production_package_works_without_the_excluded_code(
+    wheel: Path, imports: dict[str, set[str]], tmp_path: Path
+) -> None:
+    folder = tmp_path / "venv"
+    run(UV, "venv", "--quiet", "--python", sys.executable, folder, cwd=tmp_path)
     install = (UV, "pip", "install", "--quiet", "--python", folder / "bin/python")
-    run(*install, "--require-hashes", "-r", tree / "requirements.txt", cwd=tree)
-    run(*install, "--no-deps", wheel, cwd=tree)
+    run(*install, "--require-hashes", "-r", ROOT / "requirements-production.txt", cwd=tmp_path)
+    run(*install, "--no-deps", wheel, cwd=tmp_path)
     modules = sorted(
-        ".".join(path.relative_to(tree / "src").with_suffix("").parts)
-        for path in (tree / "src/medmost").rglob("*.py")
-        if "migrations/versions" not in str(path) and path.name not in ("env.py", "__main__.py")
+        path.removesuffix(".py").replace("/", ".")
+        for path in imports
+        if "migrations/versions" not in path and not path.endswith(("/env.py", "/__main__.py"))
     )
-    own_imports = {name for name in imported(tree / "src") if name.startswith("medmost")}
     text = f"import importlib\nfor name in {modules!r}: importlib.import_module(name)\n"
     run(folder / "bin/python", "-W", "ignore", "-c", text, cwd=folder)
-    assert not [name for name in own_imports if name.startswith(("medmost_stand", "medmost_demo"))]
+    assert not [name for names in imports.values() for name in names if name.startswith(EXCLUDED_PACKAGES)]
     run(folder / "bin/medmost", "init", folder / "config", cwd=folder)

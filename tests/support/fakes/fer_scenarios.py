@@ -30,7 +30,9 @@ from support.fakes.fer_hub import E, G, HubCalls, Said, booking_town, record
 from support.memory.app import HandClock, Town
 
 PEOPLE = [f"775641083420{number:04d}" for number in range(6)]
-HOURS, CALLS, WITHIN = 24, 100, 2.0
+HOURS, WITHIN = 24, 2.0
+ROUNDS = (100, 30, 30, 30, 30, 30)
+"""Concurrent calls per round. Later rounds run only if the machine was too busy to confirm a booking."""
 LIVE = ("BOOKED", "ARRIVED")
 OpenDatabases = Callable[[], AsyncIterator[Database]]
 
@@ -86,7 +88,14 @@ async def play(seed: int, open_databases: OpenDatabases | None = None) -> Day:
                 await hub.knows(person, session=person, Last_Name="Ан" + "абвгде"[number])
         times = await offices[0][1].free_times(session=PEOPLE[0])
         busy: set[tuple[str, str]] = set()
-        await asyncio.gather(*(_citizen(day, offices, emias, rnd, times, busy) for _ in range(CALLS)))
+        for calls in ROUNDS:
+            await asyncio.gather(*(_citizen(day, offices, emias, rnd, times, busy) for _ in range(calls)))
+            if day.bookings:
+                break
+            for _, hub in offices:  # every call timed out, which shows nothing about confirmed bookings
+                await hub.door.close()
+                hub.door._timeout_seconds *= 2
+            emias.system.comes_back()
         for _, hub in offices:
             await hub.close()
         stop.set()

@@ -19,9 +19,9 @@ def main() -> None:
 
     code = quick_status(sys.argv[1:])
     if code is None:
-        from medmost.cli.main import main as whole_program
+        from medmost.cli.main import main as run_cli
 
-        whole_program()
+        run_cli()
     sys.exit(code)
 
 

@@ -12,24 +12,23 @@ from litestar.params import QueryParameter
 
 from medmost.auth.roles import Right
 from medmost.features.assignments import schemas as assignments
-from medmost.features.booking import schemas as bookings
+from medmost.features.booking import schemas as booking
 from medmost.features.brakes import schemas as brakes
 from medmost.features.bulk import schemas as bulk
-from medmost.features.checks import schemas as upkeep
+from medmost.features.checks import schemas as checks
 from medmost.features.citizen import schemas as citizen
 from medmost.features.conflicts import schemas as conflicts
-from medmost.features.dead_letters import schemas as dead
+from medmost.features.dead_letters import schemas as dead_letters
 from medmost.features.documents import schemas as documents
-from medmost.features.double_entry import schemas as entries
+from medmost.features.double_entry import schemas as double_entry
 from medmost.features.journal import schemas as journal
 from medmost.features.links import schemas as links
-from medmost.features.mappings import schemas as mapping
-from medmost.features.notifications import schemas as notices
+from medmost.features.mappings import schemas as mappings
+from medmost.features.notifications import schemas as notifications
 from medmost.features.pairs import schemas as pairs
 from medmost.features.pairs.views import WAITING
-from medmost.features.schedule import schemas as planning
+from medmost.features.schedule import schemas as schedule
 from medmost.features.stages import schemas as stages
-from medmost.features.status import schemas as shift
 from medmost.features.status import schemas as status
 from medmost.features.users import schemas as users
 from medmost.web.params import After, OneKind, ShortText
@@ -149,9 +148,9 @@ ROUTES: Final = (
     route("POST /api/v1/pairs/{pair:int}/take", assignments.TakeRecord, "work", body=("instead_of",)),
     route("POST /api/v1/pairs/{pair:int}/leave", assignments.LeaveRecord, "work"),
     route("GET /api/v1/clinics", pairs.ListClinics, "work"),
-    route("POST /api/v1/mappings/{kind:str}/amend", mapping.AmendMapping, "mappings",
+    route("POST /api/v1/mappings/{kind:str}/amend", mappings.AmendMapping, "mappings",
           body=("field", "side", "value", "means", "after", "format")),
-    route("POST /api/v1/mappings/{kind:str}/reject", mapping.RejectMapping, "mappings"),
+    route("POST /api/v1/mappings/{kind:str}/reject", mappings.RejectMapping, "mappings"),
     route("GET /api/v1/brakes", brakes.ListBrakes, "work"),
     route("GET /api/v1/brakes/{id_:int}", brakes.ShowBrake, "work",
           query={"only": Only, "kind": OneKind, "after": After}, by_user=VALUES),
@@ -161,8 +160,9 @@ ROUTES: Final = (
     route("POST /api/v1/pairs/names", pairs.NamePairs, "work", body=("pairs",)),
     route("POST /api/v1/pairs/describe", pairs.DescribePairs, "work", body=("pairs",)),
     route("POST /api/v1/search", pairs.FindPairs, "work", body=("policy_number",)),
-    route("GET /api/v1/dead", dead.ListDead, "work", query={"kind": OneKind, "after": After} | NARROWED),
-    route("GET /api/v1/dead/count", dead.CountDead, "work", query={"kind": OneKind} | NARROWED),
+    route("GET /api/v1/dead", dead_letters.ListDead, "work",
+          query={"kind": OneKind, "after": After} | NARROWED),
+    route("GET /api/v1/dead/count", dead_letters.CountDead, "work", query={"kind": OneKind} | NARROWED),
     route("POST /api/v1/bulk", bulk.ProposeBulk, "bulk", status=201,
           body=("act", "kind", "field", "ids", "take", "value", "leave", "reason", "clinic", "older",
                 "assigned_to")),
@@ -175,31 +175,31 @@ ROUTES: Final = (
     route("POST /api/v1/stages/{kind:str}/approve", stages.ApproveStage, "settings"),
     route("POST /api/v1/pause", stages.SetPause, "settings", body=("paused", "kind", "reason", "minutes")),
     route("GET /api/v1/gates", stages.ShowGates, "launch"),
-    route("GET /api/v1/entries", entries.ListEntries, "launch",
+    route("GET /api/v1/entries", double_entry.ListEntries, "launch",
           query={"kind": OneKind, "verdict": ShortText, "after": After, "organization": ShortText},
           by_user=OWN),
-    route("GET /api/v1/entries/{id_:int}", entries.ShowEntry, "launch",
+    route("GET /api/v1/entries/{id_:int}", double_entry.ShowEntry, "launch",
           by_user={"values": lambda user: user.may(Right.JUDGE), **OWN}),
-    route("GET /api/v1/entries/corrections", entries.ListCorrections, "launch",
+    route("GET /api/v1/entries/corrections", double_entry.ListCorrections, "launch",
           query={"kind": OneKind, "organization": ShortText},
           by_user=OWN),
-    route("POST /api/v1/entries/needed", entries.ShowNeeded, "launch", body=("policy_number",)),
-    route("GET /api/v1/mappings", mapping.ShowTables, "mappings", query={"lang": Lang}),
-    route("POST /api/v1/mappings/{kind:str}/try", mapping.TryMapping, "mappings", body=("side", "document")),
-    route("GET /api/v1/mappings/changes", mapping.DiffMappings, "mappings"),
-    route("POST /api/v1/mappings/changes", mapping.ApplyMappings, "mappings", body=("kind",)),
-    route("GET /api/v1/crosswalks", mapping.ListCrosswalks, "mappings"),
-    route("GET /api/v1/crosswalks/{name:str}", mapping.ShowCrosswalk, "mappings"),
-    route("GET /api/v1/drift", mapping.ShowDrift, "mappings"),
+    route("POST /api/v1/entries/needed", double_entry.ShowNeeded, "launch", body=("policy_number",)),
+    route("GET /api/v1/mappings", mappings.ShowTables, "mappings", query={"lang": Lang}),
+    route("POST /api/v1/mappings/{kind:str}/try", mappings.TryMapping, "mappings", body=("side", "document")),
+    route("GET /api/v1/mappings/changes", mappings.DiffMappings, "mappings"),
+    route("POST /api/v1/mappings/changes", mappings.ApplyMappings, "mappings", body=("kind",)),
+    route("GET /api/v1/crosswalks", mappings.ListCrosswalks, "mappings"),
+    route("GET /api/v1/crosswalks/{name:str}", mappings.ShowCrosswalk, "mappings"),
+    route("GET /api/v1/drift", mappings.ShowDrift, "mappings"),
     # synchronization status
-    route("POST /api/v1/check", upkeep.CheckSystems, "status"),
+    route("POST /api/v1/check", checks.CheckSystems, "status"),
     route("GET /api/v1/counts", status.ShowCounts, "status", by_itself=True),
-    route("GET /api/v1/shift", shift.ShowShift, "status", query={"hours": Hours}),
-    route("GET /api/v1/schedule", planning.ShowSchedule, "status"),
-    route("POST /api/v1/schedule/{kind:str}/now", planning.ReadNow, "status"),
-    route("PUT /api/v1/limits/{place:str}", planning.SetLimits, "status", body=("values", "reason")),
-    route("DELETE /api/v1/limits/{place:str}", planning.ResetLimits, "status"),
-    route("GET /api/v1/bookings", bookings.ShowBookings, "bookings", query={"day": Day}),
+    route("GET /api/v1/shift", status.ShowShift, "status", query={"hours": Hours}),
+    route("GET /api/v1/schedule", schedule.ShowSchedule, "status"),
+    route("POST /api/v1/schedule/{kind:str}/now", schedule.ReadNow, "status"),
+    route("PUT /api/v1/limits/{place:str}", schedule.SetLimits, "status", body=("values", "reason")),
+    route("DELETE /api/v1/limits/{place:str}", schedule.ResetLimits, "status"),
+    route("GET /api/v1/bookings", booking.ShowBookings, "bookings", query={"day": Day}),
     route("GET /api/v1/journal", journal.ListJournal, "journal",
           query={"act": ShortText, "actor": ShortText, "way": Way, "before": Before, "since": Since,
                  "by_people": ByPeople}),
@@ -211,16 +211,16 @@ ROUTES: Final = (
     route("GET /api/v1/documents/{id_:int}", documents.ShowDocument, "documents"),
     route("POST /api/v1/documents/{id_:int}/sign", documents.SignDocument, "documents", body=("signature",)),
     # notifications
-    route("GET /api/v1/notices", notices.ListTroubles, "notices"),
-    route("POST /api/v1/notices/acknowledge", notices.AcknowledgeTroubles, "notices"),
-    route("POST /api/v1/notices/test", notices.SendTestNotices, "notices"),
-    route("GET /api/v1/notices/rules", notices.ShowRules, "notices"),
-    route("PUT /api/v1/notices/contacts/{name:str}", notices.SaveContact, "notices", grave=True,
+    route("GET /api/v1/notices", notifications.ListTroubles, "notices"),
+    route("POST /api/v1/notices/acknowledge", notifications.AcknowledgeTroubles, "notices"),
+    route("POST /api/v1/notices/test", notifications.SendTestNotices, "notices"),
+    route("GET /api/v1/notices/rules", notifications.ShowRules, "notices"),
+    route("PUT /api/v1/notices/contacts/{name:str}", notifications.SaveContact, "notices", grave=True,
           body=("urls", "mail", "telegram", "phone", "duty", "after", "least", "events", "kinds", "systems")),
-    route("DELETE /api/v1/notices/contacts/{name:str}", notices.RemoveContact, "notices"),
-    route("POST /api/v1/notices/silences", notices.BeginSilence, "notices", status=201,
+    route("DELETE /api/v1/notices/contacts/{name:str}", notifications.RemoveContact, "notices"),
+    route("POST /api/v1/notices/silences", notifications.BeginSilence, "notices", status=201,
           body=("minutes", "group", "system", "kind", "reason")),
-    route("DELETE /api/v1/notices/silences/{place:int}", notices.EndSilence, "notices"),
+    route("DELETE /api/v1/notices/silences/{place:int}", notifications.EndSilence, "notices"),
     # users and links
     route("GET /api/v1/users", users.ListUsers, "users"),
     route("GET /api/v1/reports", citizen.ListReports, "work", query={"state_": ReportState, "after": After}),

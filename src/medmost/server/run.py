@@ -26,7 +26,7 @@ from medmost.config import Config
 from medmost.console.app import make_console
 from medmost.crypto.master_key import KeyUnavailable
 from medmost.dispatch import operate
-from medmost.dispatch import run as carry_out
+from medmost.dispatch import run as run_operation
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.features.booking.runner import Booking
@@ -250,7 +250,7 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
             most_cards=app.config.console.cards_an_hour,
             alarm=alarm,
         ),
-        run=partial(carry_out, app),
+        run=partial(run_operation, app),
         support=app.config.contacts.support,
         trusted_proxies=app.config.console.trusted_proxies,
         linking=linking,

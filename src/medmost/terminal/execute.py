@@ -37,7 +37,7 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
     import msgspec
 
     from medmost.operations.base import WriteOperation
-    from medmost.terminal.control_client import ask as ask_running
+    from medmost.terminal.control_client import ask as send_to_server
 
     if isinstance(request, WriteOperation):
         request.actor = actor()
@@ -45,7 +45,7 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
     try:
         config = load_command_config(folder)
         with show_progress(request.operation if request.operation in STEP_TITLES else None) as progress:
-            outcome = ask_running(config.folder, request.operation, args, progress)
+            outcome = send_to_server(config.folder, request.operation, args, progress)
             if outcome is not None:
                 return outcome
             import asyncio  # slow to import and needed only for local execution

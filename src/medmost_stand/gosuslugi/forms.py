@@ -2,31 +2,31 @@
 
 from __future__ import annotations
 
-from medmost_stand import formats as f
+from medmost_stand import formats
 from medmost_stand.dialect import Field, Form, VisitWords
 
-_SNILS = f.pattern(r"\d{3}-\d{3}-\d{3} \d{2}", "СНИЛС вида 112-233-445 95")
-_PHONE = f.pattern(r"\+7\(\d{3}\)\d{7}", "телефон вида +7(910)2206415")
-_YES_NO = f.codes("Да", "Нет")
+_SNILS = formats.pattern(r"\d{3}-\d{3}-\d{3} \d{2}", "СНИЛС вида 112-233-445 95")
+_PHONE = formats.pattern(r"\+7\(\d{3}\)\d{7}", "телефон вида +7(910)2206415")
+_YES_NO = formats.codes("Да", "Нет")
 _STATUSES = ("Записан", "Прибыл", "Завершён", "Не явился", "Отменена", "Отклонена")
 
 _POLICIES = Form(
     "policies",
     (
-        Field("Номер полиса", f.POLICY, required=True),
-        Field("Вид полиса", f.TEXT, required=True),
-        Field("Фамилия", f.TEXT, required=True),
-        Field("Имя", f.TEXT, required=True),
-        Field("Отчество", f.TEXT),
-        Field("Дата рождения", f.RU_DATE, required=True),
-        Field("Пол", f.codes("Мужской", "Женский"), required=True),
+        Field("Номер полиса", formats.POLICY, required=True),
+        Field("Вид полиса", formats.TEXT, required=True),
+        Field("Фамилия", formats.TEXT, required=True),
+        Field("Имя", formats.TEXT, required=True),
+        Field("Отчество", formats.TEXT),
+        Field("Дата рождения", formats.RU_DATE, required=True),
+        Field("Пол", formats.codes("Мужской", "Женский"), required=True),
         Field("СНИЛС", _SNILS),
         Field("Телефон", _PHONE),
-        Field("Электронная почта", f.EMAIL),
-        Field("Дата выдачи", f.RU_DATE),
-        Field("Действует до", f.RU_DATE),
-        Field("Поликлиника прикрепления", f.OID),
-        Field("Статус", f.codes("Действует", "Погашен"), required=True),
+        Field("Электронная почта", formats.EMAIL),
+        Field("Дата выдачи", formats.RU_DATE),
+        Field("Действует до", formats.RU_DATE),
+        Field("Поликлиника прикрепления", formats.OID),
+        Field("Статус", formats.codes("Действует", "Погашен"), required=True),
     ),
     key=("Номер полиса",),
     unique=True,
@@ -34,15 +34,15 @@ _POLICIES = Form(
 _ORGANIZATIONS = Form(
     "organizations",
     (
-        Field("OID", f.OID, required=True),
-        Field("Полное наименование", f.TEXT, required=True),
-        Field("Краткое наименование", f.TEXT),
-        Field("Головная организация", f.OID),
-        Field("ИНН", f.INN),
-        Field("ОГРН", f.OGRN),
-        Field("КПП", f.KPP),
-        Field("Широта", f.COMMA_NUMBER),
-        Field("Долгота", f.COMMA_NUMBER),
+        Field("OID", formats.OID, required=True),
+        Field("Полное наименование", formats.TEXT, required=True),
+        Field("Краткое наименование", formats.TEXT),
+        Field("Головная организация", formats.OID),
+        Field("ИНН", formats.INN),
+        Field("ОГРН", formats.OGRN),
+        Field("КПП", formats.KPP),
+        Field("Широта", formats.COMMA_NUMBER),
+        Field("Долгота", formats.COMMA_NUMBER),
         Field("Действует", _YES_NO),
     ),
     key=("OID",),
@@ -51,17 +51,17 @@ _ORGANIZATIONS = Form(
 _SCHEDULES = Form(
     "schedules",
     (
-        Field("Расписание", f.IDENTIFIER, required=True),
+        Field("Расписание", formats.IDENTIFIER, required=True),
         Field("СНИЛС врача", _SNILS, required=True),
-        Field("Фамилия врача", f.TEXT, required=True),
-        Field("Имя врача", f.TEXT, required=True),
-        Field("Отчество врача", f.TEXT),
-        Field("Код специальности", f.IDENTIFIER),
-        Field("Специальность", f.TEXT),
-        Field("OID организации", f.OID, required=True, refers="organizations"),
-        Field("Кабинет", f.IDENTIFIER),
-        Field("Период с", f.RU_DATE),
-        Field("Период по", f.RU_DATE),
+        Field("Фамилия врача", formats.TEXT, required=True),
+        Field("Имя врача", formats.TEXT, required=True),
+        Field("Отчество врача", formats.TEXT),
+        Field("Код специальности", formats.IDENTIFIER),
+        Field("Специальность", formats.TEXT),
+        Field("OID организации", formats.OID, required=True, refers="organizations"),
+        Field("Кабинет", formats.IDENTIFIER),
+        Field("Период с", formats.RU_DATE),
+        Field("Период по", formats.RU_DATE),
         Field("Самозапись", _YES_NO),
     ),
     key=("Расписание",),
@@ -70,10 +70,10 @@ _SCHEDULES = Form(
 _SLOTS = Form(
     "slots",
     (
-        Field("Расписание", f.IDENTIFIER, required=True, refers="schedules"),
-        Field("Начало", f.RU_TIME, required=True),
-        Field("Окончание", f.RU_TIME),
-        Field("Состояние", f.codes("Свободно", "Занято", "Закрыто"), required=True),
+        Field("Расписание", formats.IDENTIFIER, required=True, refers="schedules"),
+        Field("Начало", formats.RU_TIME, required=True),
+        Field("Окончание", formats.RU_TIME),
+        Field("Состояние", formats.codes("Свободно", "Занято", "Закрыто"), required=True),
     ),
     key=("Расписание", "Начало"),
     unique=True,
@@ -81,14 +81,14 @@ _SLOTS = Form(
 _VISITS = Form(
     "visits",
     (
-        Field("Номер полиса", f.POLICY, required=True, refers="policies"),
-        Field("OID организации", f.OID, required=True, refers="organizations"),
+        Field("Номер полиса", formats.POLICY, required=True, refers="policies"),
+        Field("OID организации", formats.OID, required=True, refers="organizations"),
         Field("СНИЛС врача", _SNILS, required=True),
-        Field("Начало приёма", f.RU_TIME, required=True),
-        Field("Окончание приёма", f.RU_TIME),
-        Field("Расписание", f.IDENTIFIER),
-        Field("Статус записи", f.codes(*_STATUSES), required=True),
-        Field("Кем записан", f.codes("Пациент", "Регистратура", "Врач")),
+        Field("Начало приёма", formats.RU_TIME, required=True),
+        Field("Окончание приёма", formats.RU_TIME),
+        Field("Расписание", formats.IDENTIFIER),
+        Field("Статус записи", formats.codes(*_STATUSES), required=True),
+        Field("Кем записан", formats.codes("Пациент", "Регистратура", "Врач")),
     ),
     key=("Номер полиса", "OID организации", "СНИЛС врача", "Начало приёма"),
     unique=False,
@@ -96,15 +96,15 @@ _VISITS = Form(
 _RESULTS = Form(
     "results",
     (
-        Field("Номер документа", f.IDENTIFIER, required=True),
-        Field("Номер полиса", f.POLICY, required=True, refers="policies"),
-        Field("Категория", f.codes("Лабораторное", "Диагностическое"), required=True),
-        Field("Наименование", f.TEXT, required=True),
-        Field("Статус", f.codes("Готов", "Предварительный", "Отменён"), required=True),
-        Field("Дата взятия", f.RU_DATE_OR_TIME),
-        Field("Дата выдачи", f.RU_DATE_OR_TIME),
-        Field("OID организации", f.OID, refers="organizations"),
-        Field("Показатели", f.ITEMS),
+        Field("Номер документа", formats.IDENTIFIER, required=True),
+        Field("Номер полиса", formats.POLICY, required=True, refers="policies"),
+        Field("Категория", formats.codes("Лабораторное", "Диагностическое"), required=True),
+        Field("Наименование", formats.TEXT, required=True),
+        Field("Статус", formats.codes("Готов", "Предварительный", "Отменён"), required=True),
+        Field("Дата взятия", formats.RU_DATE_OR_TIME),
+        Field("Дата выдачи", formats.RU_DATE_OR_TIME),
+        Field("OID организации", formats.OID, refers="organizations"),
+        Field("Показатели", formats.ITEMS),
     ),
     key=("Номер документа",),
     unique=True,
@@ -112,17 +112,17 @@ _RESULTS = Form(
 _VACCINATIONS = Form(
     "vaccinations",
     (
-        Field("Номер полиса", f.POLICY, required=True, refers="policies"),
-        Field("Инфекция", f.TEXT, required=True),
-        Field("Дата вакцинации", f.RU_DATE, required=True),
-        Field("Доза", f.IDENTIFIER, required=True),
-        Field("OID организации", f.OID, refers="organizations"),
+        Field("Номер полиса", formats.POLICY, required=True, refers="policies"),
+        Field("Инфекция", formats.TEXT, required=True),
+        Field("Дата вакцинации", formats.RU_DATE, required=True),
+        Field("Доза", formats.IDENTIFIER, required=True),
+        Field("OID организации", formats.OID, refers="organizations"),
     ),
     key=("Номер полиса", "Инфекция", "Дата вакцинации", "Доза"),
     unique=False,
 )
 _REQUESTS = Form(
-    "requests", (Field("order.id", f.IDENTIFIER, required=True),), key=("order.id",), unique=True
+    "requests", (Field("order.id", formats.IDENTIFIER, required=True),), key=("order.id",), unique=True
 )
 
 FORMS = {

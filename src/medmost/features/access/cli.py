@@ -49,9 +49,9 @@ def access(
     status = apply_answers(installation, values)
     if register:
         # Imported lazily, because it loads the HTTP client.
-        from medmost.features.access.registration import register as register_at_both
+        from medmost.features.access.registration import register as register_clients
 
-        asyncio.run(register_at_both(installation, values))
+        asyncio.run(register_clients(installation, values))
         status = apply_answers(installation, {})
     elif not values and not json and sys.stdin.isatty():
         status = _prompt_for_missing(installation, status)

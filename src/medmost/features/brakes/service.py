@@ -13,7 +13,7 @@ from typing import Any, Final
 from msgspec import UNSET, structs
 
 from medmost.app import App
-from medmost.domain import brakes as guard
+from medmost.domain import brakes as brake_rules
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import PlannedWrite, merge
 from medmost.domain.record import Side
@@ -299,7 +299,7 @@ def check_proposal(tx: Transaction, app: App, bulk: Bulk) -> None:
     proposed = set(bulk.items)
     new_deletions = Counter(kind for id_, kind in deletions.items() if id_ not in proposed)
     for kind, count in new_deletions.items():
-        if guard.deletes(count, brake_checks.count_pairs(tx, kind), app.context.limits.deletes).stops:
+        if brake_rules.deletes(count, brake_checks.count_pairs(tx, kind), app.context.limits.deletes).stops:
             raise Fatal(
                 "MM-BULK-STALE",
                 "С тех пор удалено намного больше: отзовите предложение и предложите заново",

@@ -14,7 +14,7 @@ from medmost.domain.record import BOTH
 from medmost.domain.rollout import Count, TrialStatistics
 from medmost.domain.stages import SHARES, Stage, stage_named, stages_of, trial_of
 from medmost.domain.wait_reasons import WaitReason
-from medmost.features.stages import gate as gates
+from medmost.features.stages import gate as stage_gate
 from medmost.mapping.version import kind_hash
 from medmost.operations.results import Proposal
 from medmost.store.controls import brakes, comparisons, held_changes, trials
@@ -124,7 +124,7 @@ def _check_promotion(tx: Transaction, context: Context, gate: Gate, kind: str, s
             f"Доля растёт по шагам: сейчас можно {step}",
             f"the share must be increased one step at a time; the next allowed stage is {step}",
         )
-    evaluation = gates.look(tx, context, gate, kind)
+    evaluation = stage_gate.look(tx, context, gate, kind)
     if not evaluation.open:
         unmet = [condition for condition in evaluation.conditions if not condition.holds]
         raise Fatal(
@@ -155,7 +155,7 @@ def _change_stage(
     now, previous = context.clock.now(), _current_stage(tx, kind)
     trial = trials.all_trials(tx).get(kind)
     if stage == trial_of(kind):
-        trial = gates.start_round(tx, context, gate, kind, actor)
+        trial = stage_gate.start_round(tx, context, gate, kind, actor)
     elif trial is not None:
         trials.save(tx, replace(trial, stage_at=now, reached=max(trial.reached, stage.share)))
     kind_stages.set_stage(tx, kind, stage)
@@ -185,7 +185,7 @@ def kinds_to_roll_back(tx: Transaction, context: Context, gate: Gate) -> dict[st
             continue
         compared = Count(*comparisons.since(tx, kind, trial.round, trial.stage_at, cutoff))
         reason = rollout.rollback_reason(
-            TrialStatistics(whole=compared, never=trial.never), gates.recorded_profile(trial)
+            TrialStatistics(whole=compared, never=trial.never), stage_gate.recorded_profile(trial)
         )
         if reason is not None:
             reasons[kind] = str(reason)
@@ -202,7 +202,7 @@ def roll_back(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]:
         events.add_event(tx, now, "brake", "", kind, ROLLBACK_CODE)
         entry = {"act": "stage.back", "kind": kind, "stage": trial_of(kind), "from": stage, "why": reason}
         journal.append(tx, context.writer, now, entry | {"gate": trials.all_trials(tx)[kind].digest}, [])
-        gates.start_round(tx, context, gate, kind, "medmost")
+        stage_gate.start_round(tx, context, gate, kind, "medmost")
     return reasons
 
 
@@ -219,9 +219,9 @@ def start_needed_rounds(tx: Transaction, context: Context, gate: Gate) -> list[s
         if not stage.compares and stage != Stage.FULL:
             continue
         if trial is None and stage == trial_of(kind):  # the settings selected this stage on first startup
-            gates.start_round(tx, context, gate, kind, "settings")
+            stage_gate.start_round(tx, context, gate, kind, "settings")
             started.append(kind)
         elif trial is not None and trial.mapping != kind_hash(mapping.rule):
-            gates.start_round(tx, context, gate, kind, "mapping", reached=stage.share)
+            stage_gate.start_round(tx, context, gate, kind, "mapping", reached=stage.share)
             started.append(kind)
     return started

@@ -69,7 +69,7 @@ def move(
 
 def _move(config: Settings, to: str) -> int:
     from medmost.config.urls import is_postgresql
-    from medmost.features.state.to_postgresql import copy_to_postgresql as moving
+    from medmost.features.state.to_postgresql import copy_to_postgresql
     from medmost.store.backends.sqlite_lock import StateLock
 
     if config.state.on_server or not config.state.path.exists():
@@ -89,7 +89,7 @@ def _move(config: Settings, to: str) -> int:
     lock.take()
     try:
         with show_progress("move"):
-            moved = moving(config.state.path, to, config.state.password or None, err.print)
+            moved = copy_to_postgresql(config.state.path, to, config.state.password or None, err.print)
     finally:
         lock.release()
     return sum(moved.values())

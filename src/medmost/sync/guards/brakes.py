@@ -7,7 +7,7 @@ outbox.
 
 from __future__ import annotations
 
-from medmost.domain import brakes as guard
+from medmost.domain import brakes as brake_rules
 from medmost.domain.brakes import BrakeVerdict
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
@@ -47,14 +47,14 @@ def check_brakes(work: UnitOfWork) -> None:
 
 
 def _verdicts(context: Context, totals: CycleCounters, pair_count: int) -> tuple[BrakeVerdict, ...]:
-    older_versions = guard.deletes(totals.older, pair_count, context.limits.deletes)
+    older_versions = brake_rules.deletes(totals.older, pair_count, context.limits.deletes)
     restored = (
         BrakeVerdict(VERSIONS, older_versions.why.replace("deletes", "versions"))
         if older_versions.stops
-        else guard.PASSED
+        else brake_rules.PASSED
     )
-    mass_delete = guard.deletes(totals.deletes, pair_count, context.limits.deletes)
-    return mass_delete, guard.mass_change(totals.changes, pair_count, context.limits.changes), restored
+    mass_delete = brake_rules.deletes(totals.deletes, pair_count, context.limits.deletes)
+    return mass_delete, brake_rules.mass_change(totals.changes, pair_count, context.limits.changes), restored
 
 
 def count_pairs(tx: Transaction, kind: str) -> int:
@@ -149,9 +149,9 @@ def check_emptied(tx: Transaction, context: Context, side: Side, kind: str, list
     `known` is the count from before the scan started, because records that medmost created during the scan
     may be missing from its pages.
     """
-    if not guard.emptied(listed, known).stops:
+    if not brake_rules.emptied(listed, known).stops:
         return
     # Count again to exclude the records whose tombstones the scan returned.
-    verdict = guard.emptied(listed, min(known, count_at_side(tx, side, kind)))
+    verdict = brake_rules.emptied(listed, min(known, count_at_side(tx, side, kind)))
     if verdict.stops and not context.kind(kind).expires:
         trigger_brake(tx, context, verdict, side, kind)

@@ -1,4 +1,4 @@
-"""State databases on PostgreSQL for tests: a fresh one for each who asks (the server: `services.brokers`)."""
+"""A fresh PostgreSQL database for each test, on the server from `services.brokers`."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ FreshDatabase = Callable[[], str]
 
 
 def databases(server: str) -> Iterator[FreshDatabase]:
-    """Makes databases with the present schema, as copies of one; drops them in the end."""
-    prefix, numbers, made = f"test_{os.getpid()}", itertools.count(), []
+    """Yield a factory that clones a template database with the current schema."""
+    prefix, numbers, created = f"test_{os.getpid()}", itertools.count(), []
     with psycopg.connect(server, autocommit=True) as connection:
 
         def create(name: str, template: str = "template1") -> str:
             connection.execute(f"CREATE DATABASE {name} TEMPLATE {template}")
-            made.append(name)
+            created.append(name)
             return urlunsplit(urlsplit(server)._replace(path=f"/{name}"))
 
         with psycopg.connect(create(prefix), autocommit=True) as migrated:
             upgrade.upgrade_server(migrated)
         yield lambda: create(f"{prefix}_{next(numbers)}", prefix)
-        # a server of our own goes as a whole
-        for name in made if "MEDMOST_POSTGRESQL_URL" in os.environ else ():
+        # A temporary server is deleted with its databases, so only an external one needs cleanup.
+        for name in created if "MEDMOST_POSTGRESQL_URL" in os.environ else ():
             connection.execute(f"DROP DATABASE {name} WITH (FORCE)")

@@ -1,4 +1,4 @@
-"""Opens everything in a state, or in a copy of it, that some keys still open; and looks for people in it."""
+"""Decryption of all data that a set of keys can read in a database, to search it for personal data."""
 
 from __future__ import annotations
 
@@ -21,82 +21,95 @@ from medmost.store.records import compression, links, patients
 from support.leak_check import KnownPeople
 
 
-def opened_bodies(path: Path, people: Path, master: bytes) -> bytes:
-    """Returns all bodies in one text, without those of people whose keys were destroyed.
+def opened_bodies(path: Path, key_file: Path, master: bytes) -> bytes:
+    """Return all decrypted bodies as one string, excluding those of patients whose keys were destroyed.
 
-    Raises Fatal MM-KEY-OTHER where `master` is not the key of this state.
+    Raises:
+        Fatal: MM-KEY-OTHER, if `master` is not the master key of this database.
     """
     cipher, bodies = Cipher(master), list[bytes]()
-    with TemporaryDirectory() as folder, closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as base:
-        # a copy of it: opening a state destroys the keys of those whom it knows as erased
-        cipher.people = PatientKeyFile.read(Path(shutil.copy(people, folder)))
-        if settings.setting(base, key_ring.KID) == key_ring.IN_RING:
-            key_ring.refresh_keys(base, cipher)
+    with (
+        TemporaryDirectory() as folder,
+        closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as connection,
+    ):
+        # Use a copy, because opening a database destroys the keys of the patients that it lists as erased.
+        cipher.people = PatientKeyFile.read(Path(shutil.copy(key_file, folder)))
+        if settings.setting(connection, key_ring.KID) == key_ring.IN_RING:
+            key_ring.refresh_keys(connection, cipher)
         for table in reencrypt.TABLES:
             if table.table == compression.TABLE:  # tests reuse the fictional names in the mappings' samples
                 continue
             columns = ", ".join((table.patient, *table.named_by, *table.bodies))
-            for patient, *values in base.execute(f"SELECT {columns} FROM {table.table}"):  # noqa: S608
+            for patient, *values in connection.execute(f"SELECT {columns} FROM {table.table}"):  # noqa: S608
                 row = table.row(cipher, values[: len(table.named_by)])
                 for label, body in zip(table.bodies.values(), values[len(table.named_by) :], strict=True):
                     try:
-                        opened = b"" if body is None else cipher.open(label, row, patient, body)
+                        plaintext = b"" if body is None else cipher.open(label, row, patient, body)
                         bodies.append(
-                            compression.expand(base, cipher, opened) if table.table == "pair" else opened
+                            compression.expand(connection, cipher, plaintext)
+                            if table.table == "pair"
+                            else plaintext
                         )
                     except Fatal as error:
                         if error.code != "MM-STATE-ERASED":
                             raise
-        bodies += [str(one.how).encode() for one in bulk_proposals.newest(base, cipher)]
+        bodies += [str(proposal.how).encode() for proposal in bulk_proposals.newest(connection, cipher)]
     return b"\n".join(bodies)
 
 
 MOST_BYTES = 20_000_000
-"""Larger states are left to the tests that are about them: each body is opened twice."""
+"""Larger databases are not checked, because every body is decrypted twice."""
 
 
-def left_of_erased(folder: Path, people: Iterable[Mapping[str, Any]]) -> dict[str, set[str]]:
-    """Erases one of these people from a copy of the state in a configuration folder.
+def left_of_erased(folder: Path, persons: Iterable[Mapping[str, Any]]) -> dict[str, set[str]]:
+    """Erase one of `persons` from a copy of the database in a configuration directory.
 
-    Returns what the copies of before and after still show of that person, opened with every key that is
-    left; nothing where the state has no keys of patients, or knows nobody.
+    Return that person's data that the remaining keys can still decrypt, in the copies from before and after
+    the erasure. The result is empty if the database has no patient keys or none of these persons.
     """
     state, keys = folder / "state.db", folder / "medmost.people"
     if not (state.exists() and keys.exists()) or state.stat().st_size > MOST_BYTES:
         return {}
     with TemporaryDirectory() as temporary:
-        before, after, left = (Path(temporary, name) for name in ("before.db", "after.db", "people"))
-        with closing(sqlite3.connect(f"file:{state}?mode=ro", uri=True)) as base:
-            base.execute(f"VACUUM INTO '{before}'")
+        before, after, remaining_keys = (
+            Path(temporary, name) for name in ("before.db", "after.db", "people")
+        )
+        with closing(sqlite3.connect(f"file:{state}?mode=ro", uri=True)) as connection:
+            connection.execute(f"VACUUM INTO '{before}'")
         shutil.copy(before, after)
-        shutil.copy(keys, left)
+        shutil.copy(keys, remaining_keys)
         masters = [base64.b64decode(key.read_text()) for key in folder.glob("medmost.key*")]
-        words = next(filter(None, (_erase_one(after, left, master, people) for master in masters)), None)
-        if words is None:
+        personal_data = next(
+            filter(None, (_erase_one(after, remaining_keys, master, persons) for master in masters)), None
+        )
+        if personal_data is None:
             return {}
-        found = {}
+        traces = {}
         for copy in (before, after):
             for master in masters:
-                with suppress(Fatal):  # a key of before the last change
-                    found[copy.stem] = words.found_in(opened_bodies(copy, left, master))
-        return {name: shown for name, shown in found.items() if shown}
+                with suppress(Fatal):  # this master key was replaced by a key rotation
+                    traces[copy.stem] = personal_data.found_in(opened_bodies(copy, remaining_keys, master))
+        return {name: values for name, values in traces.items() if values}
 
 
 def _erase_one(
-    path: Path, keys: Path, master: bytes, people: Iterable[Mapping[str, Any]]
+    path: Path, keys: Path, master: bytes, persons: Iterable[Mapping[str, Any]]
 ) -> KnownPeople | None:
-    """Returns what is known of the person by; None where this key does not open the state."""
+    """Erase the first person who has records, and return the identifiers to search for.
+
+    Return None if there is no such person, or if `master` is not the key of this database.
+    """
     cipher = Cipher(master)
     cipher.people = PatientKeyFile.read(keys)
-    with closing(sqlite3.connect(path, isolation_level=None)) as base:
+    with closing(sqlite3.connect(path, isolation_level=None)) as connection:
         try:
-            settings.check_key(base, cipher)
+            settings.check_key(connection, cipher)
         except Fatal:
             return None
-        for one in people:
-            group = patients.group(base, links.patient_index(cipher, str(one["policy_number"])))
-            if erasure.pairs_of(base, group):
-                erasure.erase(base, cipher, group, "test", 0.0, "test")
-                key_ring.refresh_keys(base, cipher)
-                return KnownPeople([{name: one.get(name) for name in ("policy_number", "snils")}])
+        for person in persons:
+            group = patients.group(connection, links.patient_index(cipher, str(person["policy_number"])))
+            if erasure.pairs_of(connection, group):
+                erasure.erase(connection, cipher, group, "test", 0.0, "test")
+                key_ring.refresh_keys(connection, cipher)
+                return KnownPeople([{name: person.get(name) for name in ("policy_number", "snils")}])
     return None

@@ -1,6 +1,6 @@
-"""The field mapping, written again for the tests: what both systems call each field, and how each spells it.
+"""An independent field mapping for the tests, with each field's name and format in both systems.
 
-Shares no code with medmost.mapping and none with the stand, so that a misreading on either side shows.
+It shares no code with `medmost.mapping` or the simulator, so that a mistake in either one is detected.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ def _number(value: object) -> Decimal:
     return Decimal(str(value))
 
 
-def _or_words(read: Any) -> Any:
-    """A number, or what stands there in words: «не обнаружено», «<0.5», «V1»."""
+def _or_text(read: Any) -> Any:
+    """Extend a number parser to accept text values such as «не обнаружено», «<0.5» and «V1»."""
     return lambda value: (
         value if isinstance(value, str) and not re.fullmatch(r"-?[\d.,]+", value) else read(value)
     )
 
 
-AMOUNT = (_or_words(_decimal), _or_words(_number))
+AMOUNT = (_or_text(_decimal), _or_text(_number))
 
 
 def _phone(value: str) -> str:
@@ -61,7 +61,7 @@ def _snils(value: object) -> str:
 
 
 def _name(value: str) -> str:
-    """One letter, one sign; one space, whichever it is; none around."""
+    """Normalize a name to NFC, collapse its whitespace and trim it."""
     return " ".join(unicodedata.normalize("NFC", value).split())
 
 
@@ -70,8 +70,8 @@ def _instant(value: str) -> datetime:
     return at if at.tzinfo else at.replace(tzinfo=MOSCOW)
 
 
-def _words(*words: str) -> Callable[[str], int]:
-    return words.index
+def _enum(*labels: str) -> Callable[[str], int]:
+    return labels.index
 
 
 def _date(value: str) -> date:
@@ -87,7 +87,7 @@ ISO = (_date, date.fromisoformat)
 AT = (_time, _instant)
 TEXT = (str, str)
 NAME = (_name, _name)
-# collection -> canonical field: Gosuslugi name, EMIAS path, (reading there, reading here)
+# Collection -> canonical field -> (Gosuslugi name, EMIAS path, (Gosuslugi parser, EMIAS parser)).
 TABLES: dict[str, dict[str, tuple[str, str, tuple[Callable[..., Any], Callable[..., Any]]]]] = {
     "policies": {
         "policy_number": ("Номер полиса", "policyNumber", TEXT),
@@ -95,17 +95,17 @@ TABLES: dict[str, dict[str, tuple[str, str, tuple[Callable[..., Any], Callable[.
             "Вид полиса",
             "policyType",
             (
-                _words(
+                _enum(
                     "", "Полис ОМС старого образца", "Временное свидетельство", "Полис ОМС единого образца"
                 ),
-                _words("", "1", "2", "3"),
+                _enum("", "1", "2", "3"),
             ),
         ),
         "last_name": ("Фамилия", "lastName", NAME),
         "first_name": ("Имя", "firstName", NAME),
         "patronymic": ("Отчество", "secondName", NAME),
         "birth_date": ("Дата рождения", "birthDate", ISO),
-        "sex": ("Пол", "sex", (_words("Мужской", "Женский"), _words("M", "F"))),
+        "sex": ("Пол", "sex", (_enum("Мужской", "Женский"), _enum("M", "F"))),
         "snils": ("СНИЛС", "snils", (_russian_snils, _snils)),
         "phone": ("Телефон", "phone", (_phone, _phone)),
         "email": ("Электронная почта", "email", TEXT),
@@ -114,7 +114,7 @@ TABLES: dict[str, dict[str, tuple[str, str, tuple[Callable[..., Any], Callable[.
         "valid_from": ("Дата выдачи", "validFrom", ISO),
         "valid_to": ("Действует до", "validTo", ISO),
         "clinic_oid": ("Поликлиника прикрепления", "attachment.lpuOid", TEXT),
-        "status": ("Статус", "status", (_words("Действует", "Погашен"), _words("ACTIVE", "CLOSED"))),
+        "status": ("Статус", "status", (_enum("Действует", "Погашен"), _enum("ACTIVE", "CLOSED"))),
     },
     "organizations": {
         "oid": ("OID", "oid", TEXT),
@@ -133,7 +133,7 @@ TABLES: dict[str, dict[str, tuple[str, str, tuple[Callable[..., Any], Callable[.
         "active": (
             "Действует",
             "deleteDate",
-            (_words("Нет", "Да"), lambda day: 0 if date.fromisoformat(day) else 1),
+            (_enum("Нет", "Да"), lambda day: 0 if date.fromisoformat(day) else 1),
         ),
     },
     "schedules": {
@@ -148,7 +148,7 @@ TABLES: dict[str, dict[str, tuple[str, str, tuple[Callable[..., Any], Callable[.
         "room": ("Кабинет", "room.number", TEXT),
         "from_date": ("Период с", "period.dateFrom", ISO),
         "to_date": ("Период по", "period.dateTo", ISO),
-        "self_booking": ("Самозапись", "selfBooking", (_words("Нет", "Да"), int)),
+        "self_booking": ("Самозапись", "selfBooking", (_enum("Нет", "Да"), int)),
     },
     "slots": {
         "schedule_id": ("Расписание", "scheduleId", TEXT),
@@ -157,7 +157,7 @@ TABLES: dict[str, dict[str, tuple[str, str, tuple[Callable[..., Any], Callable[.
         "status": (
             "Состояние",
             "status",
-            (_words("Свободно", "Занято", "Закрыто"), _words("FREE", "BUSY", "CLOSED")),
+            (_enum("Свободно", "Занято", "Закрыто"), _enum("FREE", "BUSY", "CLOSED")),
         ),
         "reception_type": ("Вид приёма", "receptionType.code", TEXT),
     },
@@ -175,8 +175,8 @@ TABLES: dict[str, dict[str, tuple[str, str, tuple[Callable[..., Any], Callable[.
             "Статус записи",
             "status",
             (
-                _words("Записан", "Прибыл", "Завершён", "Не явился", "Отменена", "Отклонена"),
-                _words("BOOKED", "ARRIVED", "FULFILLED", "NOSHOW", "CANCELLED", "REJECTED"),
+                _enum("Записан", "Прибыл", "Завершён", "Не явился", "Отменена", "Отклонена"),
+                _enum("BOOKED", "ARRIVED", "FULFILLED", "NOSHOW", "CANCELLED", "REJECTED"),
             ),
         ),
         "cancel_reason": ("Причина отмены", "cancelReason", TEXT),
@@ -184,19 +184,19 @@ TABLES: dict[str, dict[str, tuple[str, str, tuple[Callable[..., Any], Callable[.
         "booked_by": (
             "Кем записан",
             "source",
-            (_words("Пациент", "Регистратура", "Врач"), _words("PORTAL", "REGISTRY", "DOCTOR")),
+            (_enum("Пациент", "Регистратура", "Врач"), _enum("PORTAL", "REGISTRY", "DOCTOR")),
         ),
     },
     "results": {
         "document_id": ("Номер документа", "documentId", TEXT),
         "policy_number": ("Номер полиса", "policyNumber", TEXT),
-        "category": ("Категория", "type", (_words("Лабораторное", "Диагностическое"), _words("LAB", "DIAG"))),
+        "category": ("Категория", "type", (_enum("Лабораторное", "Диагностическое"), _enum("LAB", "DIAG"))),
         "title": ("Наименование", "title", TEXT),
         "code": ("Код услуги", "serviceCode", TEXT),
         "status": (
             "Статус",
             "status",
-            (_words("Готов", "Предварительный", "Отменён"), _words("FINAL", "PRELIMINARY", "CANCELLED")),
+            (_enum("Готов", "Предварительный", "Отменён"), _enum("FINAL", "PRELIMINARY", "CANCELLED")),
         ),
         "taken_at": ("Дата взятия", "collectedAt", AT),
         "issued_at": ("Дата выдачи", "issuedAt", AT),
@@ -212,7 +212,7 @@ TABLES: dict[str, dict[str, tuple[str, str, tuple[Callable[..., Any], Callable[.
         "unit": ("Единица", "unit", TEXT),
         "low": ("Нижняя граница", "low", (_decimal, _number)),
         "high": ("Верхняя граница", "high", (_decimal, _number)),
-        "flag": ("Отклонение", "interpretation", (_words("Нет", "Ниже", "Выше"), _words("N", "L", "H"))),
+        "flag": ("Отклонение", "interpretation", (_enum("Нет", "Ниже", "Выше"), _enum("N", "L", "H"))),
     },
     "vaccinations": {
         "policy_number": ("Номер полиса", "policyNumber", TEXT),
@@ -244,7 +244,7 @@ def _at(body: Fields, path: str) -> Any:
 
 
 def read(system: str, collection: str, body: Fields) -> Fields:
-    """Canonical fields of a wire body; ValueError or TypeError if it does not fit."""
+    """Return the canonical fields of a document. Raise ValueError or TypeError if it is invalid."""
     if collection == "requests":
         return _read_request(system, body)
     side = 0 if system == "gosuslugi" else 1
@@ -261,14 +261,14 @@ def read(system: str, collection: str, body: Fields) -> Fields:
 
 
 def _second(value: str) -> datetime:
-    """The portal keeps milliseconds of what it does itself, EMIAS whole seconds."""
+    """Parse a timestamp to the second, because only Gosuslugi stores milliseconds."""
     return _instant(value).replace(microsecond=0)
 
 
 def _read_request(system: str, body: Fields) -> Fields:
     if system == "gosuslugi":
         order = body["order"]
-        attributes = {each["name"]: each["value"] for each in order["orderAttributes"]}
+        attributes = {attribute["name"]: attribute["value"] for attribute in order["orderAttributes"]}
         rows = [
             (r["statusId"], _second(r["date"]), r["title"], r.get("comment") or None)
             for r in order["statuses"]

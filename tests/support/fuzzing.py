@@ -1,4 +1,4 @@
-"""Calls of every kind to all that an OpenAPI describes, and a loop for the server that answers them."""
+"""Fuzzing of all operations in an OpenAPI document, and a background event loop for the server."""
 
 from __future__ import annotations
 
@@ -15,27 +15,28 @@ from hypothesis import strategies as st
 from hypothesis.errors import StopTest, Unsatisfiable, UnsatisfiedAssumption
 from schemathesis import checks
 from schemathesis.generation import GenerationMode
-from schemathesis.specs.openapi import checks as described
+from schemathesis.specs.openapi import checks as openapi_checks
 
-TRIES = 20
-"""How often a case is looked for before a call counts as one that nothing wrong can be sent to; there are
-some, and hypothesis would search hundreds of times for each.
+MAX_ATTEMPTS = 20
+"""The number of failed attempts to generate a case, after which an operation is skipped.
+
+Some operations have no invalid input, and Hypothesis would try hundreds of times for each.
 """
-CHECKED = [
+CHECKS = [
     checks.not_a_server_error,
-    described.status_code_conformance,
-    described.response_schema_conformance,
-    described.content_type_conformance,
+    openapi_checks.status_code_conformance,
+    openapi_checks.response_schema_conformance,
+    openapi_checks.content_type_conformance,
 ]
 
 
 class NoCase(SkipTest):
-    """Nothing of the wanted kind can be made for this call; the fuzzer lets a skip through at once."""
+    """No case can be generated for an operation. Hypothesis propagates a `SkipTest` immediately."""
 
 
 @contextmanager
 def loop_beside() -> Iterator[Callable[[Coroutine[Any, Any, Any]], Any]]:
-    """Runs coroutines on a loop of its own, for the fuzzer is an ordinary blocking client."""
+    """Yield a function that runs a coroutine on a background loop, because the fuzzer is synchronous."""
     loop = asyncio.new_event_loop()
     thread = threading.Thread(target=loop.run_forever, daemon=True)
     thread.start()
@@ -48,20 +49,20 @@ def loop_beside() -> Iterator[Callable[[Coroutine[Any, Any, Any]], Any]]:
 
 
 def _cases(operation: Any, mode: GenerationMode) -> st.SearchStrategy[Any]:
-    """Raises NoCase where the first `TRIES` come to nothing."""
-    strategy, vain, found = operation.as_strategy(generation_mode=mode), 0, False
+    """Return a strategy for the operation, which raises `NoCase` if its first `MAX_ATTEMPTS` draws fail."""
+    strategy, failed_attempts, has_succeeded = operation.as_strategy(generation_mode=mode), 0, False
 
     @st.composite
     def cases(draw: st.DrawFn) -> Any:
-        nonlocal vain, found
+        nonlocal failed_attempts, has_succeeded
         try:
             case = draw(strategy)
-        except (StopTest, UnsatisfiedAssumption) as nothing:
-            vain += 1
-            if found or vain < TRIES:
+        except (StopTest, UnsatisfiedAssumption) as error:
+            failed_attempts += 1
+            if has_succeeded or failed_attempts < MAX_ATTEMPTS:
                 raise
-            raise NoCase from nothing
-        found = True
+            raise NoCase from error
+        has_succeeded = True
         return case
 
     return cases()
@@ -70,24 +71,30 @@ def _cases(operation: Any, mode: GenerationMode) -> st.SearchStrategy[Any]:
 def misdescribed(
     openapi: str, mode: GenerationMode, examples: int, call: Callable[[Any], Any], left_out: Collection[str]
 ) -> tuple[int, list[str]]:
-    """How many operations were called, and what each did that is not in the description.
+    """Fuzz the API. Return the number of operations and the responses that violate the OpenAPI document.
 
-    `call` sends a case and returns its answer. `left_out`:
-    paths not to be called, or `METHOD path` of one call.
+    Args:
+        call: A function that sends a case and returns the response.
+        left_out: The paths, or `METHOD path` entries, to skip.
     """
-    number, wrong = 0, list[str]()
-    for found in schemathesis.openapi.from_url(openapi).get_all_operations():
-        operation = found.ok()
+    count, violations = 0, list[str]()
+    for result in schemathesis.openapi.from_url(openapi).get_all_operations():
+        operation = result.ok()
         if operation.path in left_out or f"{operation.method.upper()} {operation.path}" in left_out:
             continue
-        number += 1
+        count += 1
 
         @given(case=_cases(operation, mode))
-        @settings(max_examples=examples, deadline=None, database=None, derandomize=True,
+        @settings(
+            max_examples=examples,
+            deadline=None,
+            database=None,
+            derandomize=True,
             phases=[Phase.generate],
-                  suppress_health_check=list(HealthCheck))  # fmt: skip
+            suppress_health_check=list(HealthCheck),
+        )
         def fuzzed(case: Any) -> None:
-            case.validate_response(call(case), checks=CHECKED)
+            case.validate_response(call(case), checks=CHECKS)
 
         try:
             fuzzed()
@@ -95,6 +102,6 @@ def misdescribed(
             continue
         except (Exception, BaseExceptionGroup) as error:
             failures = error.exceptions if isinstance(error, BaseExceptionGroup) else (error,)
-            told = " / ".join(" ".join(str(one).split())[:300] for one in failures)
-            wrong.append(f"{operation.method.upper()} {operation.path}: {told}")
-    return number, wrong
+            summary = " / ".join(" ".join(str(failure).split())[:300] for failure in failures)
+            violations.append(f"{operation.method.upper()} {operation.path}: {summary}")
+    return count, violations

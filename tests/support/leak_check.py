@@ -1,7 +1,7 @@
-"""Finds people of a test's world in whatever medmost leaves on a disk or sends to a server.
+"""A search for the test patients' personal data in files and network traffic.
 
-It is quick enough for every flow: numbers and addresses as they are usually written. `e2e.canary` looks for
-one person, name and all, in every writing there is.
+It is fast enough for every end-to-end test, because it finds only numbers and email addresses in their usual
+formats. `support.e2e.canary` searches for all data of one patient in every encoding.
 """
 
 from __future__ import annotations
@@ -13,62 +13,63 @@ from typing import Any
 
 NUMBER = re.compile(rb"\d(?:[ ()-]{0,2}\d){9,}")
 LENGTHS = (10, 11, 16)
-"""Of a phone without its country, a СНИЛС, a policy."""
+"""The lengths of a phone number without the country code, a СНИЛС and a policy number."""
 ADDRESS = re.compile(rb"[\w.+-]+@[\w.-]+")
-SIGN = re.compile(rb"@[a-z][\w-]*\.")
-"""What an address is found by: looking for it whole would take ten times as long."""
-HEAD = 64
-"""Bytes that a piece of a stream keeps of the one before: a number may be cut in two."""
+AT_SIGN = re.compile(rb"@[a-z][\w-]*\.")
+"""The anchor for email addresses. Searching with `ADDRESS` directly would be ten times slower."""
+OVERLAP_BYTES = 64
+"""The overlap between consecutive chunks of a stream, because a value may span two chunks."""
 
 
 class KnownPeople:
-    """`people`: as the stand tells of them, or anything with the same members."""
+    """The values to search for, from dictionaries in the format of the simulator's `/stand/people`."""
 
-    def __init__(self, people: Iterable[Mapping[str, Any]]) -> None:
+    def __init__(self, persons: Iterable[Mapping[str, Any]]) -> None:
         self.words: set[bytes] = set()
-        for one in people:
+        for person in persons:
             numbers = [
-                re.sub(r"\D", "", str(one.get(name) or "")) for name in ("policy_number", "snils", "phone")
+                re.sub(r"\D", "", str(person.get(name) or "")) for name in ("policy_number", "snils", "phone")
             ]
             numbers[2] = numbers[2][-10:]
             self.words |= {number.encode() for number in numbers if len(number) in LENGTHS}
-            self.words |= {str(one["email"]).encode()} if one.get("email") else set()
+            self.words |= {str(person["email"]).encode()} if person.get("email") else set()
 
     def found_in(self, text: bytes) -> set[str]:
-        runs = {re.sub(rb"\D", b"", one) for one in NUMBER.findall(text)}
+        runs = {re.sub(rb"\D", b"", match) for match in NUMBER.findall(text)}
         numbers = {
             run[at : at + length] for run in runs for length in LENGTHS for at in range(len(run) - length + 1)
         }
-        around = (text[max(0, sign.start() - HEAD) : sign.end() + HEAD] for sign in SIGN.finditer(text))
-        addresses = {address for part in around for address in ADDRESS.findall(part)}
-        return {word.decode() for word in (numbers | addresses) & self.words}
+        contexts = (
+            text[max(0, sign.start() - OVERLAP_BYTES) : sign.end() + OVERLAP_BYTES]
+            for sign in AT_SIGN.finditer(text)
+        )
+        addresses = {address for part in contexts for address in ADDRESS.findall(part)}
+        return {value.decode() for value in (numbers | addresses) & self.words}
 
-    def found_under(self, *places: Path) -> dict[str, set[str]]:
-        """Returns the files that show somebody, with whom."""
-        files = [
-            file for place in places for file in ([place] if place.is_file() else sorted(place.rglob("*")))
-        ]
-        found = {}
+    def found_under(self, *paths: Path) -> dict[str, set[str]]:
+        """Return the personal data found in the files under `paths`, by file name."""
+        files = [file for path in paths for file in ([path] if path.is_file() else sorted(path.rglob("*")))]
+        leaks = {}
         for file in files:
             try:
-                people = (
+                values = (
                     self.found_in(file.read_bytes()) if file.is_file() and not file.is_symlink() else set()
                 )
-            except FileNotFoundError:  # something temporary of a process that still works
+            except FileNotFoundError:  # a running process has deleted its temporary file
                 continue
-            if people:
-                found[file.name] = people
-        return found
+            if values:
+                leaks[file.name] = values
+        return leaks
 
 
 class Stream:
-    """What went over a wire, searched piece by piece."""
+    """An incremental search in network traffic."""
 
-    def __init__(self, people: KnownPeople) -> None:
-        self.people, self.found = people, set[str]()
+    def __init__(self, personal_data: KnownPeople) -> None:
+        self.people, self.found = personal_data, set[str]()
         self._tail = b""
 
-    def hear(self, piece: bytes) -> None:
-        whole = self._tail + piece
-        self.found |= self.people.found_in(whole)
-        self._tail = whole[-HEAD:]
+    def hear(self, chunk: bytes) -> None:
+        data = self._tail + chunk
+        self.found |= self.people.found_in(data)
+        self._tail = data[-OVERLAP_BYTES:]

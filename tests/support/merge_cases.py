@@ -1,6 +1,4 @@
-"""Everything that two sides may show of a field,
-and a bench that puts such cases to the merge and to the oracle.
-"""
+"""All possible states of a field, and a harness that compares the merge with the oracle for each."""
 
 from __future__ import annotations
 
@@ -16,8 +14,11 @@ from support import merge_oracle as oracle
 from support.merge_oracle import UNSET, E, Fate, G, Shown, Spec
 
 NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)
-STAMPS = {G: (NOON + timedelta(seconds=3), NOON), E: (NOON, NOON + timedelta(seconds=3)),
-          None: (NOON + timedelta(seconds=2), NOON)}  # fmt: skip
+STAMPS = {
+    G: (NOON + timedelta(seconds=3), NOON),
+    E: (NOON, NOON + timedelta(seconds=3)),
+    None: (NOON + timedelta(seconds=2), NOON),
+}
 ORDER = {
     state: tuple(to for at, to in sorted(oracle.FORWARD) if at == state) for state in ("booked", "arrived")
 }
@@ -26,24 +27,24 @@ OWNERS = ("gosuslugi", "emias", "person", "latest")
 NO_MARKS = Shown(None, None)[4:]
 
 
-# ---------------------------------------------------------------- what a field may show
-def patterns(places: int) -> Iterator[tuple[Any, ...]]:
-    """All ways in which `places` values may equal one another or be none, up to the names of the values."""
-    for blocks in itertools.product(range(places), repeat=places):
+# Field states.
+def patterns(length: int) -> Iterator[tuple[Any, ...]]:
+    """Yield every pattern of equal, different and missing values of a length, up to renaming the values."""
+    for blocks in itertools.product(range(length), repeat=length):
         if all(block <= max(blocks[:at], default=-1) + 1 for at, block in enumerate(blocks)):
             for none in range(-1, max(blocks) + 1):
                 yield tuple(None if block == none else "abcd"[block] for block in blocks)
 
 
 def plain_values() -> list[Shown]:
-    found = [Shown(*four) for four in patterns(4)]
-    found += [Shown(g, e, settled_g=s) for g, e, s in patterns(3)]
-    found += [Shown(g, e, settled_e=s) for g, e, s in patterns(3)]
-    return found + [Shown(g, e) for g, e in patterns(2)]
+    states = [Shown(*four) for four in patterns(4)]
+    states += [Shown(g, e, settled_g=s) for g, e, s in patterns(3)]
+    states += [Shown(g, e, settled_e=s) for g, e, s in patterns(3)]
+    return states + [Shown(g, e) for g, e in patterns(2)]
 
 
 def judged_values(values: Sequence[Any]) -> list[Shown]:
-    """Values with a meaning of their own; what settled there: nothing yet, what is shown, something else."""
+    """Return all states over `values`. Each baseline is unset, equal to the current value, or different."""
 
     def before(now: Any) -> tuple[Any, ...]:
         return UNSET, now, next(other for other in values if other != now)
@@ -54,28 +55,30 @@ def judged_values(values: Sequence[Any]) -> list[Shown]:
 
 
 def row(number: int, minute: int, origin: int | None = None, status: int = 2) -> dict[str, Any]:
-    return {"id": str(number), "origin": str(origin) if origin else None, "status_id": status,
-            "at": f"2026-11-23T10:{minute:02d}:07+03:00"}  # fmt: skip
+    return {
+        "id": str(number),
+        "origin": str(origin) if origin else None,
+        "status_id": status,
+        "at": f"2026-11-23T10:{minute:02d}:07+03:00",
+    }
 
 
 FIRST, SECOND, COPY, TWIN = row(1, 1), row(2, 2, status=3), row(9, 30, origin=1), row(8, 2, status=3)
 HISTORIES: list[Any] = [None, [], [FIRST], [SECOND], [FIRST, SECOND], [COPY, TWIN], [TWIN, row(3, 3)]]
 
 
-def marked(shown: Shown) -> Iterator[Shown]:
-    """The same with everything that may be known of it besides."""
+def marked(state: Shown) -> Iterator[Shown]:
+    """Yield variants of a state with pending writes, decisions, late writes and an uncertain baseline."""
     for sides in ((G,), (E,), (G, E)):
-        yield shown._replace(sent=sides)
-        yield shown._replace(wanted="z", todo=sides)
-        yield shown._replace(late_g=(shown.g,) if G in sides else (), late_e=(shown.e,) if E in sides else ())
-    yield shown._replace(unsure=True)
-    yield shown._replace(late_g=("q",), late_e=("q",))
+        yield state._replace(sent=sides)
+        yield state._replace(wanted="z", todo=sides)
+        yield state._replace(late_g=(state.g,) if G in sides else (), late_e=(state.e,) if E in sides else ())
+    yield state._replace(unsure=True)
+    yield state._replace(late_g=("q",), late_e=("q",))
 
 
 class Sort(NamedTuple):
-    """One sort of field with all it may show,
-    and the fate of each by whose stamp is later and the kind's source.
-    """
+    """A field definition, its possible states, and the expected results by later side and source."""
 
     spec: Spec
     shown: Sequence[Shown]
@@ -83,23 +86,30 @@ class Sort(NamedTuple):
     marks: bool = False
 
 
-def sort(shown: Sequence[Shown], name: str = "f", **more: Any) -> Sort:
-    """A follower's fate hangs on its leader's: it is left open."""
-    spec = Spec(name, **more)
-    open_ = spec.style == "follows"
-    told = {(later, source): [None if open_ else oracle.fate(spec, one, later, source) for one in shown]
-            for later in STAMPS for source in SOURCES}  # fmt: skip
-    return Sort(spec, shown, told, any(one[4:] != NO_MARKS for one in shown))
+def sort(states: Sequence[Shown], name: str = "f", **options: Any) -> Sort:
+    """Compute the expected results. Those of a follower are None, because they depend on its leader."""
+    spec = Spec(name, **options)
+    is_follower = spec.style == "follows"
+    results = {
+        (later, source): [
+            None if is_follower else oracle.fate(spec, state, later, source) for state in states
+        ]
+        for later in STAMPS
+        for source in SOURCES
+    }
+    return Sort(spec, states, results, any(state[4:] != NO_MARKS for state in states))
 
 
-def with_marks(one: Sort, share: int = 1) -> Sort:
-    """The same sort of field with every mark on everything it may show (or on every so-manieth of it)."""
-    more = {name: value for name, value in one.spec._asdict().items() if name != "name"}
-    return sort([each for shown in one.shown[::share] for each in marked(shown)], one.spec.name, **more)
+def with_marks(cases: Sort, share: int = 1) -> Sort:
+    """Return the cases with all variants from `marked`, for every `share`-th state."""
+    options = {name: value for name, value in cases.spec._asdict().items() if name != "name"}
+    return sort(
+        [variant for state in cases.shown[::share] for variant in marked(state)], cases.spec.name, **options
+    )
 
 
-def named(one: Sort, name: str) -> Sort:
-    return one._replace(spec=one.spec._replace(name=name))
+def named(cases: Sort, name: str) -> Sort:
+    return cases._replace(spec=cases.spec._replace(name=name))
 
 
 PLAIN = plain_values()
@@ -107,22 +117,34 @@ REPLACED = {owner: sort(PLAIN, owner=owner) for owner in OWNERS}
 RULED = [sort(PLAIN, owner="person", source=side) for side in (G, E)]
 ABSENT = sort([Shown("a", None), Shown("a", "b", "b", "b")], only=G)
 STATE = sort(judged_values([*oracle.STATES, None]), style="forward")
-HISTORY = sort([Shown(g, e, *settled) for g in HISTORIES for e in HISTORIES for settled in ((UNSET, UNSET),
-               (g, e))],
-               style="grow")  # fmt: skip
+HISTORY = sort(
+    [Shown(g, e, *baselines) for g in HISTORIES for e in HISTORIES for baselines in ((UNSET, UNSET), (g, e))],
+    style="grow",
+)
 FOLLOWERS = [sort(PLAIN, "g", style="follows", owner=owner, leader="f") for owner in OWNERS]
-TYPICAL = [Shown("a", "a", "a", "a"), Shown("b", "a", "a", "a"), Shown("a", "b", "a", "a"), Shown("b", "c",
-           "a", "a"),
-           Shown("a", "b", "a", "b"), Shown("a", "b")]  # fmt: skip
-"""level · Gosuslugi moved · EMIAS moved · both moved · at rest though unequal · first meeting"""
+TYPICAL = [
+    Shown("a", "a", "a", "a"),
+    Shown("b", "a", "a", "a"),
+    Shown("a", "b", "a", "a"),
+    Shown("b", "c", "a", "a"),
+    Shown("a", "b", "a", "b"),
+    Shown("a", "b"),
+]
+"""In sync, changed in Gosuslugi, changed in EMIAS, changed in both, different but unchanged, first match."""
 
 
-# ---------------------------------------------------------------- the bench
+# The harness.
 def field(spec: Spec) -> Field:
     source, only = spec.source and Side(spec.source), spec.only and Side(spec.only)
-    return Field(name=spec.name, style=Style(spec.style), owner=Owner(spec.owner), leader=spec.leader,
-                 order=ORDER,
-                 source=source or None, only=only or None)  # fmt: skip
+    return Field(
+        name=spec.name,
+        style=Style(spec.style),
+        owner=Owner(spec.owner),
+        leader=spec.leader,
+        order=ORDER,
+        source=source or None,
+        only=only or None,
+    )
 
 
 def put(fields: dict[str, Any]) -> Sent:
@@ -130,10 +152,9 @@ def put(fields: dict[str, Any]) -> Sent:
 
 
 class Bench:
-    """One pair, dressed anew for every case: building one from nothing costs more than merging it.
+    """A harness that reuses one pair for all cases, because creating a pair is slower than merging it.
 
-    `every`: only every so-manieth case of what is enumerated;
-    a prime, so that each value still meets each other.
+    It checks one case in `every`. Use a prime, so that all combinations of two values still occur.
     """
 
     def __init__(self, every: int = 1) -> None:
@@ -149,26 +170,32 @@ class Bench:
         key = (specs, source, clinical)
         if key not in self.kinds:
             self.kinds[key] = Kind(
-                name="thing", collection="things", title_ru="", title_en="", key=("f",), clinical=clinical,
-                source=Side(source) if source else None, fields=tuple(map(field, specs)),
-            )  # fmt: skip
+                name="thing",
+                collection="things",
+                title_ru="",
+                title_en="",
+                key=("f",),
+                clinical=clinical,
+                source=Side(source) if source else None,
+                fields=tuple(map(field, specs)),
+            )
         return self.kinds[key]
 
     def check(
         self,
         sorts: Sequence[Sort],
-        shown: Sequence[Shown],
-        fates: Sequence[Fate | None],
+        states: Sequence[Shown],
+        results: Sequence[Fate | None],
         later: str | None = None,
         source: str | None = None,
         clinical: bool = False,
     ) -> None:
-        """One case: the merge says what the oracle says, and nothing else."""
-        specs = tuple([one.spec for one in sorts])
-        both = list(zip(specs, shown, strict=True))
-        self._dress(both, later, any(one.marks for one in sorts))
+        """Assert that the merge returns exactly the oracle's result for one case."""
+        specs = tuple([cases.spec for cases in sorts])
+        fields = list(zip(specs, states, strict=True))
+        self._dress(fields, later, any(cases.marks for cases in sorts))
         merged = merge(self.pair, self.kind(specs, source, clinical))
-        puts, conflicts, decided, level, void = oracle.both_here(both, fates, later, source, clinical)
+        puts, conflicts, decided, in_sync, void = oracle.both_here(fields, results, later, source, clinical)
         self.cases += 1
         if not (
             len(merged.writes) == len(puts)
@@ -176,45 +203,47 @@ class Bench:
                 plan.op == "put" and plan.fields == puts.get(side) for side, plan in merged.writes.items()
             )
             and merged.conflicts == conflicts
-            and [(one.field, one.winner, one.lost) for one in merged.decided] == decided
+            and [(decision.field, decision.winner, decision.lost) for decision in merged.decided] == decided
             and (merged.overtaken, merged.foreign, merged.over) == (void, False, False)
-            and sorted(merged.level) == sorted(level)
+            and sorted(merged.level) == sorted(in_sync)
         ):
-            told = (puts, conflicts, decided, level, void)
-            raise AssertionError(f"{specs=} {shown=} {later=} {source=} {clinical=}\n{merged}\n{told}")
+            expected = (puts, conflicts, decided, in_sync, void)
+            raise AssertionError(f"{specs=} {states=} {later=} {source=} {clinical=}\n{merged}\n{expected}")
 
     def check_all(self, *sorts: Sort, source: str | None = None, clinical: bool = False) -> None:
-        """Everything these fields may show together; stamps matter only where the latest wins."""
-        by_stamp = source is None and any(one.spec.owner == "latest" for one in sorts)
+        """Check all combinations of the fields' states. Timestamps vary only if the latest value wins."""
+        by_stamp = source is None and any(cases.spec.owner == "latest" for cases in sorts)
         for later in STAMPS if by_stamp else (None,):
-            each = [list(zip(one.shown, one.fates[later, source], strict=True)) for one in sorts]
-            for case in itertools.islice(itertools.product(*each), 0, None, self.every):
-                shown, fates = zip(*case, strict=True)
-                self.check(sorts, shown, fates, later, source, clinical)
+            options = [list(zip(cases.shown, cases.fates[later, source], strict=True)) for cases in sorts]
+            for case in itertools.islice(itertools.product(*options), 0, None, self.every):
+                states, results = zip(*case, strict=True)
+                self.check(sorts, states, results, later, source, clinical)
 
-    def _dress(self, both: Sequence[tuple[Spec, Shown]], later: str | None, marks: bool) -> None:
+    def _dress(self, fields: Sequence[tuple[Spec, Shown]], later: str | None, marks: bool) -> None:
         pair, g, e = self.pair, self.pair.gosuslugi, self.pair.emias
         g.now, e.now, g.settled, e.settled = {}, {}, {}, {}
-        for spec, one in both:
+        for spec, state in fields:
             name = spec.name
-            g.now[name], e.now[name] = one.g, one.e
-            if one.settled_g is not UNSET:
-                g.settled[name] = one.settled_g
-            if one.settled_e is not UNSET:
-                e.settled[name] = one.settled_e
+            g.now[name], e.now[name] = state.g, state.e
+            if state.settled_g is not UNSET:
+                g.settled[name] = state.settled_g
+            if state.settled_e is not UNSET:
+                e.settled[name] = state.settled_e
         g.stamp, e.stamp = STAMPS[later]
         if marks:
-            self._mark([(spec.name, one) for spec, one in both])
+            self._mark([(spec.name, state) for spec, state in fields])
         elif self.marked:
             pair.unsure, pair.wanted, g.sent, e.sent, g.late, e.late = [], {}, None, None, {}, {}
         self.marked = marks
 
-    def _mark(self, both: Sequence[tuple[str, Shown]]) -> None:
-        self.pair.unsure = [name for name, one in both if one.unsure]
+    def _mark(self, fields: Sequence[tuple[str, Shown]]) -> None:
+        self.pair.unsure = [name for name, field_state in fields if field_state.unsure]
         self.pair.wanted = {
-            name: Wanted(one.wanted, list(map(Side, one.todo))) for name, one in both if one.todo
+            name: Wanted(field_state.wanted, list(map(Side, field_state.todo)))
+            for name, field_state in fields
+            if field_state.todo
         }
         for side, state, late in ((G, self.pair.gosuslugi, 8), (E, self.pair.emias, 9)):
-            sent = {name: one.g for name, one in both if side in one.sent}
+            sent = {name: field_state.g for name, field_state in fields if side in field_state.sent}
             state.sent = put(sent) if sent else None
-            state.late = {name: list(one[late]) for name, one in both if one[late]}
+            state.late = {name: list(field_state[late]) for name, field_state in fields if field_state[late]}

@@ -1,7 +1,7 @@
-"""What the merge must say, worked out again from docs/en/matching.md. Imports nothing of medmost.
+"""An independent implementation of the merge rules in docs/en/matching.md. It does not import medmost.
 
-A field's fate is looked up in small tables by what happened to it at either side; a record's fate is put
-together of its fields' fates. Sides, owners and styles are plain words.
+The result for a field is looked up in small tables by its changes on both sides. The result for a record
+combines those of its fields. Sides, owners and styles are plain strings.
 """
 
 from __future__ import annotations
@@ -11,36 +11,42 @@ from typing import Any, NamedTuple
 
 G, E = "gosuslugi", "emias"
 OTHER = {G: E, E: G}
-UNSET = "<never settled>"
+UNSET = "<no baseline>"
 WHOLE = "*"
 STATES = ("booked", "arrived", "fulfilled", "noshow", "cancelled")
-FORWARD = {("booked", "arrived"), ("booked", "fulfilled"), ("booked", "noshow"), ("booked", "cancelled"),
-           ("arrived", "fulfilled"), ("arrived", "noshow")}  # fmt: skip
+FORWARD = {
+    ("booked", "arrived"),
+    ("booked", "fulfilled"),
+    ("booked", "noshow"),
+    ("booked", "cancelled"),
+    ("arrived", "fulfilled"),
+    ("arrived", "noshow"),
+}
 
 
 class Spec(NamedTuple):
-    """A field of the kind."""
+    """The definition of a field."""
 
     name: str
     style: str = "replace"
     owner: str = "emias"
     leader: str | None = None
-    source: str | None = None  # the side whose value rules
-    only: str | None = None  # the one side that has it
+    source: str | None = None  # the side whose value always wins
+    only: str | None = None  # the only side that has this field
 
 
 class Shown(NamedTuple):
-    """What both sides show of a field, what they showed when it settled, and what is known besides."""
+    """The current values and baselines of a field on both sides, and its pending writes and decisions."""
 
     g: Any
     e: Any
     settled_g: Any = UNSET
     settled_e: Any = UNSET
-    sent: tuple[str, ...] = ()  # sides that have not answered a write of it
+    sent: tuple[str, ...] = ()  # the sides with an unconfirmed write of this field
     unsure: bool = False
-    wanted: Any = UNSET  # a person's decision …
-    todo: tuple[str, ...] = ()  # … and the sides that lack it
-    late_g: tuple[Any, ...] = ()  # our own writes that may still appear there
+    wanted: Any = UNSET  # the value that an operator chose
+    todo: tuple[str, ...] = ()  # the sides that have not received the chosen value yet
+    late_g: tuple[Any, ...] = ()  # values that medmost wrote and that may still appear
     late_e: tuple[Any, ...] = ()
 
 
@@ -48,8 +54,8 @@ class Fate(NamedTuple):
     conflict: bool = False
     to_g: Any = UNSET
     to_e: Any = UNSET
-    lost: tuple[str, Any] | None = None  # the side that won, the value that lost
-    void: bool = False  # a decision overtaken
+    lost: tuple[str, Any] | None = None  # the winning side and the overwritten value
+    void: bool = False  # whether a later change invalidated an operator's decision
 
 
 NOTHING, LEVEL, CONFLICT = Fate(), Fate(), Fate(conflict=True)
@@ -64,85 +70,85 @@ WINNER = {
     "emias": dict.fromkeys((G, E, None), E),
     "latest": {G: G, E: E, None: E},
 }
-"""owner -> which side's stamp is more than two seconds later -> whose value stays"""
+"""Owner -> the side whose timestamp is more than two seconds later -> the winning side."""
 
 
-def moved(now: Any, settled: Any) -> bool:
-    return bool(settled == UNSET or now != settled)
+def moved(current: Any, baseline: Any) -> bool:
+    return bool(baseline == UNSET or current != baseline)
 
 
-def fate(spec: Spec, shown: Shown, later: str | None, kind_source: str | None) -> Fate:
-    """What becomes of one field that follows no other, both sides present."""
-    if spec.only or shown.sent:
+def fate(spec: Spec, state: Shown, later: str | None, kind_source: str | None) -> Fate:
+    """Return the result for a field that has no leader, if the record exists on both sides."""
+    if spec.only or state.sent:
         return NOTHING
-    if shown.g == shown.e and len(shown.todo) == 2:  # both agree, a person has chosen another value for both
-        if not (moved(shown.g, shown.settled_g) or moved(shown.e, shown.settled_e)):
-            return Fate(to_g=shown.wanted, to_e=shown.wanted)
+    if state.g == state.e and len(state.todo) == 2:  # the sides agree, but an operator chose a third value
+        if not (moved(state.g, state.settled_g) or moved(state.e, state.settled_e)):
+            return Fate(to_g=state.wanted, to_e=state.wanted)
         return LEVEL
-    if same(spec, shown.g, shown.e):
+    if same(spec, state.g, state.e):
         return LEVEL
-    if shown.unsure:
+    if state.unsure:
         return CONFLICT
-    moves = moved(shown.g, shown.settled_g), moved(shown.e, shown.settled_e)
-    if shown.wanted != UNSET:
+    moves = moved(state.g, state.settled_g), moved(state.e, state.settled_e)
+    if state.wanted != UNSET:
         if moves == (False, False):
-            return Fate(**{f"to_{side[0]}": shown.wanted for side in shown.todo})
-        return change(spec, shown, moves, later, kind_source)._replace(void=True)
-    return change(spec, shown, moves, later, kind_source)
+            return Fate(**{f"to_{side[0]}": state.wanted for side in state.todo})
+        return change(spec, state, moves, later, kind_source)._replace(void=True)
+    return change(spec, state, moves, later, kind_source)
 
 
 def change(
-    spec: Spec, shown: Shown, moves: tuple[bool, bool], later: str | None, kind_source: str | None
+    spec: Spec, state: Shown, moves: tuple[bool, bool], later: str | None, kind_source: str | None
 ) -> Fate:
     if spec.style == "grow":
-        both, ruler = union(shown.g or [], shown.e or []), spec.source or kind_source
+        merged, source = union(state.g or [], state.e or []), spec.source or kind_source
         return Fate(
-            to_g=UNSET if covers(shown.g, both) or ruler == G else both,
-            to_e=UNSET if covers(shown.e, both) or ruler == E else both,
+            to_g=UNSET if covers(state.g, merged) or source == G else merged,
+            to_e=UNSET if covers(state.e, merged) or source == E else merged,
         )
-    if moves == (True, True):  # an echo of ours is nobody's change
-        moves = shown.g not in shown.late_g, shown.e not in shown.late_e
-        if moves == (False, False):  # unless both are: then the two sides have to agree somehow
+    if moves == (True, True):  # an echo of medmost's own write is not a change
+        moves = state.g not in state.late_g, state.e not in state.late_e
+        if moves == (False, False):  # if both values are echoes, the sides must still converge
             moves = True, True
-    what = MOVES[moves]
-    if what == "stay":
+    change_type = MOVES[moves]
+    if change_type == "stay":
         return NOTHING
-    ruler = spec.source or kind_source
-    if ruler:
-        return carried(ruler, shown, moves)
+    source = spec.source or kind_source
+    if source:
+        return carried(source, state, moves)
     if spec.style == "forward":
-        mover, value, baseline = (G, shown.g, shown.settled_g) if moves[0] else (E, shown.e, shown.settled_e)
-        if what != "both moved" and spec.owner != OTHER[mover] and (value, baseline) in FORWARD:
-            return CONFLICT  # the owner took a status back
-        return onward(shown, moves)
-    if what == "both moved":
+        mover, value, baseline = (G, state.g, state.settled_g) if moves[0] else (E, state.e, state.settled_e)
+        if change_type != "both moved" and spec.owner != OTHER[mover] and (value, baseline) in FORWARD:
+            return CONFLICT  # the owner reverted a status
+        return advance(state, moves)
+    if change_type == "both moved":
         if (
             spec.owner != "person"
-            and shown.settled_g == shown.settled_e == UNSET
-            and None in (shown.g, shown.e)
+            and state.settled_g == state.settled_e == UNSET
+            and None in (state.g, state.e)
         ):
-            return Fate(to_g=shown.e) if shown.g is None else Fate(to_e=shown.g)
-        return CONFLICT if spec.owner == "person" else carried(WINNER[spec.owner][later], shown, moves)
-    return carried(G if what == "g moved" else E, shown, moves)
+            return Fate(to_g=state.e) if state.g is None else Fate(to_e=state.g)
+        return CONFLICT if spec.owner == "person" else carried(WINNER[spec.owner][later], state, moves)
+    return carried(G if change_type == "g moved" else E, state, moves)
 
 
-def carried(winner: str, shown: Shown, moves: tuple[bool, bool]) -> Fate:
-    """The winner's value goes to the other side; what that one had changed is written down as lost."""
+def carried(winner: str, state: Shown, moves: tuple[bool, bool]) -> Fate:
+    """Copy the winner's value to the other side. If that side changed too, record its value as lost."""
     if winner == G:
-        return Fate(to_e=shown.g, lost=(G, shown.e) if moves[1] else None)
-    return Fate(to_g=shown.e, lost=(E, shown.g) if moves[0] else None)
+        return Fate(to_e=state.g, lost=(G, state.e) if moves[1] else None)
+    return Fate(to_g=state.e, lost=(E, state.g) if moves[0] else None)
 
 
-def onward(shown: Shown, moves: tuple[bool, bool]) -> Fate:
-    if shown.g is None or (shown.g, shown.e) in FORWARD:
-        return carried(E, shown, moves)
-    if shown.e is None or (shown.e, shown.g) in FORWARD:
-        return carried(G, shown, moves)
+def advance(state: Shown, moves: tuple[bool, bool]) -> Fate:
+    if state.g is None or (state.g, state.e) in FORWARD:
+        return carried(E, state, moves)
+    if state.e is None or (state.e, state.g) in FORWARD:
+        return carried(G, state, moves)
     return CONFLICT
 
 
-# ---------------------------------------------------------------- histories
-def one_row(a: Mapping[str, Any], b: Mapping[str, Any]) -> bool:
+# Histories.
+def is_same_row(a: Mapping[str, Any], b: Mapping[str, Any]) -> bool:
     if a == b or (a["origin"] or "-") == b["id"] or (b["origin"] or "-") == a["id"]:
         return True
     if (a["origin"] and b["id"]) or (b["origin"] and a["id"]):
@@ -151,7 +157,7 @@ def one_row(a: Mapping[str, Any], b: Mapping[str, Any]) -> bool:
 
 
 def covers(have: Sequence[Any] | None, rows: Sequence[Any]) -> bool:
-    return all(any(one_row(row, mine) for mine in have or ()) for row in rows)
+    return all(any(is_same_row(row, mine) for mine in have or ()) for row in rows)
 
 
 def union(a: Sequence[Any], b: Sequence[Any]) -> list[Any]:
@@ -164,105 +170,118 @@ def same(spec: Spec, x: Any, y: Any) -> bool:
     return bool(x == y)
 
 
-# ---------------------------------------------------------------- the record
+# Records.
 Puts = dict[str, dict[str, Any]]
 Outcome = tuple[Puts, dict[str, tuple[Any, Any]], list[tuple[str, str, Any]], list[str], list[str]]
-"""What is put where, conflicts, decisions of an owner's rule, level fields, decisions overtaken."""
+"""The writes by side, conflicts, automatic decisions, fields in sync, and invalidated decisions."""
 
 
 def both_here(
     fields: Sequence[tuple[Spec, Shown]],
-    fates: Sequence[Fate | None],
+    results: Sequence[Fate | None],
     later: str | None,
     kind_source: str | None,
     clinical: bool,
 ) -> Outcome:
-    """A record that both sides have.
+    """Return the result for a record that exists on both sides.
 
-    `fates` holds what `fate` said of each field, None for one that follows.
+    `results` contains the result of `fate` for each field, or None for a field that follows a leader.
     """
     out: Outcome = ({}, {}, [], [], [])
-    for (spec, shown), known in zip(fields, fates, strict=True):
-        if known is not None and known is not NOTHING:
-            enter(out, spec.name, shown, known)
-    for (spec, shown), known in zip(fields, fates, strict=True):
-        if known is None:
-            enter(out, spec.name, shown, follower(spec, shown, out[0], out[1], later, kind_source))
+    for (spec, state), result in zip(fields, results, strict=True):
+        if result is not None and result is not NOTHING:
+            add_result(out, spec.name, state, result)
+    for (spec, state), result in zip(fields, results, strict=True):
+        if result is None:
+            add_result(out, spec.name, state, follower(spec, state, out[0], out[1], later, kind_source))
     if clinical and out[1]:
         return {}, out[1], [], *out[3:]
     return out
 
 
-def enter(out: Outcome, name: str, shown: Shown, verdict: Fate) -> None:
-    puts, conflicts, decided, level, void = out
-    if verdict is LEVEL:
-        level.append(name)
-    if verdict.conflict:
-        conflicts[name] = (shown.g, shown.e)
-    if verdict.to_g is not UNSET:
-        puts.setdefault(G, {})[name] = verdict.to_g
-    if verdict.to_e is not UNSET:
-        puts.setdefault(E, {})[name] = verdict.to_e
-    if verdict.lost is not None:
-        decided.append((name, *verdict.lost))
-    if verdict.void:
+def add_result(out: Outcome, name: str, state: Shown, result: Fate) -> None:
+    puts, conflicts, decided, in_sync, void = out
+    if result is LEVEL:
+        in_sync.append(name)
+    if result.conflict:
+        conflicts[name] = (state.g, state.e)
+    if result.to_g is not UNSET:
+        puts.setdefault(G, {})[name] = result.to_g
+    if result.to_e is not UNSET:
+        puts.setdefault(E, {})[name] = result.to_e
+    if result.lost is not None:
+        decided.append((name, *result.lost))
+    if result.void:
         void.append(name)
 
 
 def follower(
     spec: Spec,
-    shown: Shown,
+    state: Shown,
     puts: dict[str, Any],
     conflicts: dict[str, Any],
     later: str | None,
     source: str | None,
 ) -> Fate:
-    """A reason goes where its state goes, waits while the state is open,
-    and else is a field like any other.
+    """Return the result for a follower, such as the reason for a status.
+
+    It is written together with its leader and waits while the leader is in conflict. Otherwise, it is merged
+    like any other field.
     """
-    if spec.leader in conflicts or shown.sent:
+    if spec.leader in conflicts or state.sent:
         return NOTHING
-    if shown.g == shown.e:
+    if state.g == state.e:
         return LEVEL
     target = next((side for side in (G, E) if spec.leader in puts.get(side, ())), None)
-    if target and shown.wanted == UNSET:
-        moves = moved(shown.g, shown.settled_g), moved(shown.e, shown.settled_e)
-        return carried(OTHER[target], shown, moves)
-    return fate(spec, shown, later, source)
+    if target and state.wanted == UNSET:
+        moves = moved(state.g, state.settled_g), moved(state.e, state.settled_e)
+        return carried(OTHER[target], state, moves)
+    return fate(spec, state, later, source)
 
 
 class Alone(NamedTuple):
-    """A record that one side has (`here`) while the other never had it or has it no more."""
+    """A record that exists only on the side `here`. The other side never had it or has deleted it."""
 
     here: str
     gone: bool
-    fields: Sequence[tuple[Spec, Any, Any]]  # field, what is shown, what settled (UNSET: never)
+    fields: Sequence[tuple[Spec, Any, Any]]  # field, current value, and baseline or UNSET
     ever_settled: bool
-    unanswered_there: bool  # at the side that lacks it
+    unanswered_there: bool  # whether a write to the other side is unconfirmed
     creates: tuple[str, ...]
     kind_source: str | None
-    refused_as: Mapping[str, Any]  # values that say "refused by the other system"
+    refused_as: Mapping[str, Any]  # the values that mean that the other system rejected the record
     wanted: Mapping[str, tuple[Any, tuple[str, ...]]]
 
 
-def alone(one: Alone) -> str | tuple[str, str, dict[str, Any]]:
-    """`nothing`, `foreign`, `edit/delete`, or (operation, side, fields)."""
-    there, now = OTHER[one.here], {spec.name: value for spec, value, _ in one.fields}
-    still = {spec.name: one.ever_settled and not moved(value, settled) for spec, value, settled in one.fields}
-    if one.gone:
-        if one.kind_source:
-            return "nothing" if one.kind_source == one.here else ("delete", one.here, {})
-        touched = not one.ever_settled or not all(
-            still[spec.name] for spec, _, _ in one.fields if not spec.only
+def alone(record: Alone) -> str | tuple[str, str, dict[str, Any]]:
+    """Return `nothing`, `foreign`, `edit/delete`, or a write as (operation, side, fields)."""
+    there, now = OTHER[record.here], {spec.name: value for spec, value, _ in record.fields}
+    unchanged = {
+        spec.name: record.ever_settled and not moved(value, baseline)
+        for spec, value, baseline in record.fields
+    }
+    if record.gone:
+        if record.kind_source:
+            return "nothing" if record.kind_source == record.here else ("delete", record.here, {})
+        modified = not record.ever_settled or not all(
+            unchanged[spec.name] for spec, _, _ in record.fields if not spec.only
         )
-        # deleted without a look at what was decided
-        untold = any(there in todo for _, todo in one.wanted.values())
-        return "edit/delete" if touched or untold or one.unanswered_there else ("delete", one.here, {})
-    back = {name: value for name, (value, todo) in one.wanted.items() if one.here in todo and still[name]}
-    if back:
-        return "put", one.here, back
-    if any(now.get(name) == value for name, value in one.refused_as.items()):
+        # The record was deleted before an operator's decision reached that side.
+        undelivered = any(there in todo for _, todo in record.wanted.values())
+        return (
+            "edit/delete"
+            if modified or undelivered or record.unanswered_there
+            else ("delete", record.here, {})
+        )
+    decided = {
+        name: value
+        for name, (value, todo) in record.wanted.items()
+        if record.here in todo and unchanged[name]
+    }
+    if decided:
+        return "put", record.here, decided
+    if any(now.get(name) == value for name, value in record.refused_as.items()):
         return "nothing"
-    if there not in one.creates or one.kind_source == there:
+    if there not in record.creates or record.kind_source == there:
         return "foreign"
     return "create", there, now

@@ -1,4 +1,4 @@
-"""A port of this machine for a server that a test starts."""
+"""Allocation of free local ports for test servers."""
 
 from __future__ import annotations
 
@@ -7,37 +7,31 @@ import random
 import socket
 from collections import deque
 
-OURS = range(20_000, 32_000)
-"""Below the ports that the system hands to outgoing connections:
-one of those may be taken before our server starts.
-"""
+PORT_RANGE = range(20_000, 32_000)
+"""Ports below the ephemeral range, so that an outgoing connection cannot take one before a server starts."""
 
-SHARES = 16
-"""Test processes side by side draw from ports of their own:
-two that start a server each would meet now and then.
-"""
+PARTITIONS = 16
+"""Each xdist worker uses its own partition of the range, so that two workers never choose the same port."""
 
-_DRAWN = random.SystemRandom()  # a test's seed would draw the same port in every process
-_GIVEN: deque[int] = deque(maxlen=200)
-"""A server takes its port a while after it was drawn: nobody else is to draw it meanwhile."""
+_RANDOM = random.SystemRandom()  # a seeded generator would choose the same port in every process
+_RECENT: deque[int] = deque(maxlen=200)
+"""Recently allocated ports, which are not reused because their servers may not have bound them yet."""
 
 
 def free_port() -> int:
-    number = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) % SHARES
+    number = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) % PARTITIONS
     while True:
-        port = _DRAWN.choice(OURS[number::SHARES])
-        if port not in _GIVEN and _is_free(port):
-            _GIVEN.append(port)
+        port = _RANDOM.choice(PORT_RANGE[number::PARTITIONS])
+        if port not in _RECENT and _is_free(port):
+            _RECENT.append(port)
             return port
 
 
 def _is_free(port: int) -> bool:
-    """Whether a server could take it: a connection that has just ended, or one under way,
-    may hold it, too.
-    """
-    with socket.socket() as tried:
+    """Return whether a server can bind the port. An open or recently closed connection also blocks it."""
+    with socket.socket() as probe:
         try:
-            tried.bind(("127.0.0.1", port))
+            probe.bind(("127.0.0.1", port))
         except OSError:
             return False
     return True

@@ -65,7 +65,7 @@ class Cluster:
         _wait(lambda: self.sql(name, f"SHOW {setting}") == value)
 
     def stop_replication(self) -> None:
-        """Let the standby catch up, then disconnect it, so that it lacks all later commits."""
+        """Let the standby catch up, then disconnect it, so that it misses all later commits."""
         lsn = self.sql(PRIMARY, "SELECT pg_current_wal_flush_lsn()")
         _wait(lambda: self.sql(STANDBY, f"SELECT pg_last_wal_replay_lsn() >= '{lsn}'"))
         self.configure(STANDBY, "primary_conninfo", "")
@@ -73,7 +73,7 @@ class Cluster:
 
     @contextmanager
     def frozen_standby(self) -> Iterator[None]:
-        """Keep the standby connected, but let it receive nothing."""
+        """Suspend the standby's WAL receiver without closing its connection."""
         receiver = self.sql(STANDBY, "SELECT pid FROM pg_stat_wal_receiver")
         os.kill(receiver, signal.SIGSTOP)
         try:

@@ -1,7 +1,6 @@
-"""What systems really show in a field of each sort:
-usual, unusual and broken wire values, by class, from a seed.
+"""Seeded generators of typical, unusual and invalid wire values for each field format.
 
-`CATEGORIES` tells what was drawn by looking at the value itself, so that a class nobody drew is noticed.
+`CLASSES` classifies a value by inspecting it, so that a test can detect a class that was never generated.
 """
 
 from __future__ import annotations
@@ -50,23 +49,23 @@ def _leap(r: Random) -> date:
 
 
 def _summer(r: Random) -> date:
-    return date(2011, 4, 1) + timedelta(days=r.randrange(1_280))  # Moscow was at +04:00 all through
+    return date(2011, 4, 1) + timedelta(days=r.randrange(1_280))  # Moscow used UTC+4 throughout this period
 
 
-def _texts(one: Draw) -> list[Draw]:
+def _texts(draw: Draw) -> list[Draw]:
     return [
-        one,
-        lambda r: one(r).replace("ё", "е").replace("Ё", "Е"),
-        lambda r: one(r) + "ё",
-        lambda r: unicodedata.normalize("NFD", one(r) + "йё"),
-        lambda r: one(r) + "\u00a0" + _word(r),
-        lambda r: one(r).translate(LATIN) + "оc",
-        lambda r: f" {one(r)}\t",
-        lambda r: one(r).upper(),
-        lambda r: one(r) + " 🩺",
-        lambda r: one(r) + "\u2011" + _word(r),
-        lambda r: one(r) + "\r\n" + _word(r),
-        lambda r: "\ud800",  # a half of a letter: no text at all
+        draw,
+        lambda r: draw(r).replace("ё", "е").replace("Ё", "Е"),
+        lambda r: draw(r) + "ё",
+        lambda r: unicodedata.normalize("NFD", draw(r) + "йё"),
+        lambda r: draw(r) + "\u00a0" + _word(r),
+        lambda r: draw(r).translate(LATIN) + "оc",
+        lambda r: f" {draw(r)}\t",
+        lambda r: draw(r).upper(),
+        lambda r: draw(r) + " 🩺",
+        lambda r: draw(r) + "\u2011" + _word(r),
+        lambda r: draw(r) + "\r\n" + _word(r),
+        lambda r: "\ud800",  # a lone surrogate, which is not valid Unicode
     ]
 
 
@@ -80,16 +79,16 @@ def _ru(at: Callable[[Random], date]) -> Draw:
 
 def _dates(form: Callable[[Callable[[Random], date]], Draw]) -> list[Draw]:
     first = date(1900, 1, 1)
-    # always the same day
+    # The third generator always returns the same date.
     return [form(_day), form(_leap), form(lambda r: first), lambda r: f" {form(_day)(r)} "]
 
 
-def _times(day: Callable[[Callable[[Random], date]], Draw], join: str, ends: list[str]) -> list[Draw]:
-    def drawn(at: Callable[[Random], date], end: str) -> Draw:
-        return lambda r: f"{day(at)(r)}{join}{_clock(r)}{end}"
+def _times(day: Callable[[Callable[[Random], date]], Draw], join: str, suffixes: list[str]) -> list[Draw]:
+    def generator(at: Callable[[Random], date], suffix: str) -> Draw:
+        return lambda r: f"{day(at)(r)}{join}{_clock(r)}{suffix}"
 
     days: list[Callable[[Random], date]] = [_day, _leap, _summer, lambda r: date(2026, 11, r.randint(1, 30))]
-    return [drawn(at, end) for at in days for end in ends]
+    return [generator(at, suffix) for at in days for suffix in suffixes]
 
 
 _ISO_ENDS = [":00+03:00", ":00+0300", ":00", "", ":07.586+0300", ":00Z", ":00+04:00"]
@@ -233,7 +232,7 @@ ALWAYS: list[Draw] = [
 
 
 def coded(wire: list[Any]) -> list[Draw]:
-    """A dictionary's own values, in other spellings, and one that it does not know."""
+    """Return generators of a dictionary's codes, the same codes with spaces, and unknown codes."""
     return [
         lambda r: r.choice(wire),
         lambda r: f" {r.choice(wire)} ",
@@ -242,30 +241,30 @@ def coded(wire: list[Any]) -> list[Draw]:
 
 
 def draws(form: str | None, wire: list[Any], count: int, seed: str) -> Iterator[Any]:
-    """`count` wire values; each way of drawing comes up in turn, so that none is left out."""
-    rng, ways = Random(seed), [*(coded(wire) if wire else FORMS[form or ""]), *ALWAYS]
+    """Yield `count` wire values, using the generators in rotation so that all of them are covered."""
+    rng, generators = Random(seed), [*(coded(wire) if wire else FORMS[form or ""]), *ALWAYS]
     for number in range(count):
-        yield ways[number % len(ways)](rng)
+        yield generators[number % len(generators)](rng)
 
 
 def _is(pattern: str) -> Callable[[Any], bool]:
-    return lambda found: isinstance(found, str) and re.search(pattern, found) is not None
+    return lambda value: isinstance(value, str) and re.search(pattern, value) is not None
 
 
 CLASSES: dict[str, tuple[Callable[[Any], bool], tuple[str, ...]]] = {
-    "missing": (lambda found: found is MISSING, ("*",)),
-    "null": (lambda found: found is None, ("*",)),
-    "empty": (lambda found: isinstance(found, str) and not found, ("*",)),
-    "wrong type": (lambda found: isinstance(found, list | dict), ("*",)),
+    "missing": (lambda value: value is MISSING, ("*",)),
+    "null": (lambda value: value is None, ("*",)),
+    "empty": (lambda value: isinstance(value, str) and not value, ("*",)),
+    "wrong type": (lambda value: isinstance(value, list | dict), ("*",)),
     "ё": (_is("ё"), ("text", "name", "code")),
     "е instead of ё": (_is("Воробьева|Семенова|Королев|Елкин|Алена|ЕЛКИН"), ("text", "name", "code")),
     "NFD": (
-        lambda found: isinstance(found, str) and not unicodedata.is_normalized("NFC", found),
+        lambda value: isinstance(value, str) and not unicodedata.is_normalized("NFC", value),
         ("text", "name", "code"),
     ),
     "NBSP": (_is("\u00a0"), ("text", "name", "code")),
     "look-alike letters": (_is("[а-яА-Я][a-zA-Z]|[a-zA-Z][а-яА-Я]"), ("text", "name", "code")),
-    "no patronymic": (lambda found: found in ("-", "—", "нет", "Отсутствует"), ("name",)),
+    "no patronymic": (lambda value: value in ("-", "—", "нет", "Отсутствует"), ("name",)),
     "1900-01-01": (_is("1900-01-01|01.01.1900"), ("date ISO", "date DD.MM.YYYY", "time or date ISO")),
     "29.02": (
         _is("-02-29|29[.]02[.]"),
@@ -275,13 +274,13 @@ CLASSES: dict[str, tuple[Callable[[Any], bool], tuple[str, ...]]] = {
         _is("201[1-4].*[T ]..:"),
         ("time ISO", "time DD.MM.YYYY", "instant ISO", "instant ЕПГУ"),
     ),
-    "SNILS unchecked": (lambda found: found in SNILS_OLD, ("snils", "snils dashed")),
+    "SNILS unchecked": (lambda value: value in SNILS_OLD, ("snils", "snils dashed")),
     "7700…": (_is("^7700"), ("policy number",)),
     "decimal comma": (_is(r"^\d+,\d+$"), ("number", "number comma")),
-    "−0": (lambda found: str(found) in ("-0.0", "-0", "-0,0"), ("number", "number comma")),
-    "1e3, NaN": (lambda found: str(found).lower() in ("1e3", "nan"), ("number", "number comma")),
+    "−0": (lambda value: str(value) in ("-0.0", "-0", "-0,0"), ("number", "number comma")),
+    "1e3, NaN": (lambda value: str(value).lower() in ("1e3", "nan"), ("number", "number comma")),
 }
-"""What makes a value one of a class, and the formats whose domain has it."""
+"""The predicate of each class of values, and the formats that must generate that class."""
 
 
 def classes_of(form: str) -> set[str]:

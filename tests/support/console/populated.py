@@ -23,38 +23,36 @@ SOMEBODY = "anna"
 """The author of the proposals, which a different user has to approve."""
 
 
-async def something_everywhere(here: Office) -> dict[str, str]:
+async def something_everywhere(env: Office) -> dict[str, str]:
     """Create a pending item for every console page.
 
     Return a concrete URL path for each parameterized route, such as `/conflicts/1` for
     `/conflicts/{id_:int}`.
     """
-    await here.disagree(3)
-    pair = await _add_dead_letters(here)
-    here.town.emias.put("policy", policy(94) | {"status": "PAUSED"})
-    here.town.emias.put("policy", policy(95) | {"birthDate": "31.02.1980"})
-    await here.town.engine.poll_once(["policy"])
-    await check_mapping_versions(here.town.context, here.town.database)
-    comparison = await here.town.database.write(lambda tx: _add_review_items(tx, here, pair))
-    _, bulk = await here.does("bulk.propose", act="conflicts.resolve", take="emias", actor=SOMEBODY)
+    await env.disagree(3)
+    pair = await _add_dead_letters(env)
+    env.town.emias.put("policy", policy(94) | {"status": "PAUSED"})
+    env.town.emias.put("policy", policy(95) | {"birthDate": "31.02.1980"})
+    await env.town.engine.poll_once(["policy"])
+    await check_mapping_versions(env.town.context, env.town.database)
+    comparison = await env.town.database.write(lambda tx: _add_review_items(tx, env, pair))
+    _, bulk = await env.does("bulk.propose", act="conflicts.resolve", take="emias", actor=SOMEBODY)
     consent = {"text": "на бумаге"}
     link_row = {"oid": "1000000001", "policy_number": policy(1)["policyNumber"], "consent": consent}
-    await here.does("link.import", rows=[link_row])
-    await here.town.database.write(lambda tx: _add_citizen_report(tx, here, pair))
-    ambiguous_pair = await _add_ambiguous_policy(here)
-    await waiting_document(here)
-    quietly(here.town, "policy", here.town.emias.refs("policy")[0], "emias", firstName="Ульяна")
-    await here.does("audit", kind="policy")
-    _, runs = await here.does("runs.list", what="audit")
-    await here.does(
-        "notices.contact", name="Дежурный", urls=[here.url.replace("http", "json")], actor=SOMEBODY
-    )
-    await here.does("notices.silence", minutes=60, group="disk", actor=SOMEBODY)
-    await here.app.notifier.event(
+    await env.does("link.import", rows=[link_row])
+    await env.town.database.write(lambda tx: _add_citizen_report(tx, env, pair))
+    ambiguous_pair = await _add_ambiguous_policy(env)
+    await waiting_document(env)
+    quietly(env.town, "policy", env.town.emias.refs("policy")[0], "emias", firstName="Ульяна")
+    await env.does("audit", kind="policy")
+    _, runs = await env.does("runs.list", what="audit")
+    await env.does("notices.contact", name="Дежурный", urls=[env.url.replace("http", "json")], actor=SOMEBODY)
+    await env.does("notices.silence", minutes=60, group="disk", actor=SOMEBODY)
+    await env.app.notifier.event(
         Event(kind="brake", at=datetime.now(UTC), system="emias", code="MM-BRAKE-DELETES")
     )
-    await here.app.notifier.tick()
-    _, conflicts = await here.does("conflicts.page")
+    await env.app.notifier.tick()
+    _, conflicts = await env.does("conflicts.page")
     return {
         "/conflicts/{id_:int}": f"/conflicts/{conflicts['rows'][0]['id']}",
         "/pairs/{pair:int}": f"/pairs/{ambiguous_pair}",
@@ -69,8 +67,8 @@ async def something_everywhere(here: Office) -> dict[str, str]:
     }
 
 
-def _add_citizen_report(tx: Transaction, here: Office, pair: int) -> None:
-    context = here.town.context
+def _add_citizen_report(tx: Transaction, env: Office, pair: int) -> None:
+    context = env.town.context
     patient = pairs.by_ids(tx, context.cipher, [pair])[pair].patient_index
     assert patient is not None
     citizen_reports.add(
@@ -87,44 +85,44 @@ def _add_citizen_report(tx: Transaction, here: Office, pair: int) -> None:
     )
 
 
-async def _add_ambiguous_policy(here: Office) -> int:
+async def _add_ambiguous_policy(env: Office) -> int:
     """Add a policy that may be the linked patient's new one and needs review. Return its pair ID."""
-    here.town.emias.put("policy", policy(93) | {"lastName": "Ежова"})
-    await here.town.engine.poll_once(["policy"])
-    _, waiting = await here.does("pairs.list", state="ambiguous")
+    env.town.emias.put("policy", policy(93) | {"lastName": "Ежова"})
+    await env.town.engine.poll_once(["policy"])
+    _, waiting = await env.does("pairs.list", state="ambiguous")
     (pair,) = [row["pair"] for row in waiting if row["hold"] == "new_policy"]
     return int(pair)
 
 
-async def _add_dead_letters(here: Office) -> int:
+async def _add_dead_letters(env: Office) -> int:
     """Create two dead letters and mark the pair of the first as rejected. Return the ID of that pair."""
-    town = here.town
-    refs = [town.emias.put("policy", policy(number)) for number in (91, 92)]
-    await town.settles()
-    town.gosuslugi.goes_down()
+    backend = env.town
+    refs = [backend.emias.put("policy", policy(number)) for number in (91, 92)]
+    await backend.settles()
+    backend.gosuslugi.goes_down()
     for ref in refs:
-        town.emias.edit("policy", ref, phone="+79161112233")
-    await town.engine.poll_once(["policy"])
-    town.gosuslugi.comes_back()
+        backend.emias.edit("policy", ref, phone="+79161112233")
+    await backend.engine.poll_once(["policy"])
+    backend.gosuslugi.comes_back()
 
     def mark_dead(tx: Transaction) -> int:
         tx.execute("UPDATE delivery SET state = 'dead', attempts = 40, reason = 'MM-SYS-DOWN'")
         rows = tx.execute("SELECT pair FROM delivery ORDER BY pair").fetchall()
         assert len(rows) == len(refs)
-        (rejected,) = pairs.by_ids(tx, town.context.cipher, rows[0]).values()
+        (rejected,) = pairs.by_ids(tx, backend.context.cipher, rows[0]).values()
         rejected.state = PairState.REFUSED
-        pairs.save(tx, town.context.cipher, [rejected])
+        pairs.save(tx, backend.context.cipher, [rejected])
         return rejected.pair.id
 
-    return await town.database.write(mark_dead)
+    return await backend.database.write(mark_dead)
 
 
-def _add_review_items(tx: Transaction, here: Office, pair: int) -> int:
+def _add_review_items(tx: Transaction, env: Office, pair: int) -> int:
     """Add a safety stop, schema drift, a changed mapping, a stage proposal and two double-entry mismatches.
 
     Return the ID of the mismatch that has no verdict yet.
     """
-    now = here.town.context.clock.now()
+    now = env.town.context.clock.now()
     brakes.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="visit", detail="deletes:41/20", at=now)
     drift.find(
         tx,

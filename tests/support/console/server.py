@@ -2,7 +2,7 @@
 
 The operations and the database are real, and there is an account for every role. For example:
 
-    async with office(tmp_path, people=40) as here, here.browser("senior") as client:
+    async with office(tmp_path, people=40) as env, env.browser("senior") as client:
         await client.ask("GET", "/api/v1/conflicts")
 """
 
@@ -77,23 +77,23 @@ async def _no_subscription(system: object) -> None:
     """Do nothing, because these tests do not use webhooks."""
 
 
-def app_of(here: Town, folder: Path, config: Config = CONFIG) -> App:
+def app_of(env: Town, folder: Path, config: Config = CONFIG) -> App:
     """Build an `App` as `open_app` does, but with in-memory systems."""
     config = msgspec.structs.replace(config, folder=folder)
     return App(
         config=config,
-        context=here.context,
-        database=here.database,
-        systems=dict(here.systems),
-        engine=here.engine,
+        context=env.context,
+        database=env.database,
+        systems=dict(env.systems),
+        engine=env.engine,
         receivers={},
-        notifier=create_notifier(config, here.database, here.context),
-        wakeup=here.engine.wakeup,
-        metrics=Metrics(here.context.mappings),
+        notifier=create_notifier(config, env.database, env.context),
+        wakeup=env.engine.wakeup,
+        metrics=Metrics(env.context.mappings),
         mapping_hash="0" * 64,
         subscribe=_no_subscription,
         pulse=Throughput(),
-        drafts=DraftBuilder(here.context, load_editions()),
+        drafts=DraftBuilder(env.context, load_editions()),
     )
 
 
@@ -110,15 +110,15 @@ class Office:
 
     async def disagree(self, count: int) -> None:
         """Create `count` policies, each with a last name that the two systems changed to different values."""
-        env = self.town
-        refs = [env.emias.put("policy", policy(number)) for number in range(count)]
-        await env.settles()
+        backend = self.town
+        refs = [backend.emias.put("policy", policy(number)) for number in range(count)]
+        await backend.settles()
         for ref in refs:
-            env.emias.edit("policy", ref, lastName="Ежова")
-        for ref in env.gosuslugi.refs("policy"):
-            if env.gosuslugi.doc("policy", ref).get("Фамилия") == "Рыбова":
-                env.gosuslugi.edit("policy", ref, Фамилия="Чижова")
-        await env.settles()
+            backend.emias.edit("policy", ref, lastName="Ежова")
+        for ref in backend.gosuslugi.refs("policy"):
+            if backend.gosuslugi.doc("policy", ref).get("Фамилия") == "Рыбова":
+                backend.gosuslugi.edit("policy", ref, Фамилия="Чижова")
+        await backend.settles()
 
     @asynccontextmanager
     async def browser(self, role: str) -> AsyncIterator[Client]:
@@ -167,12 +167,12 @@ async def office(
         systems: The systems of a previous `office`, to simulate a restart.
         settings: Configuration sections to override.
     """
-    async with town(folder, systems=systems) as here:
+    async with town(folder, systems=systems) as env:
         if people:
-            here.inhabit(people, seed, date(2026, 12, 17))
-            await here.settles()
+            env.inhabit(people, seed, date(2026, 12, 17))
+            await env.settles()
         if systems is None:
-            await here.database.write(add_people)
+            await env.database.write(add_people)
         port = free_port()
         console = Console(
             port=port,
@@ -181,14 +181,14 @@ async def office(
             cards_an_hour=most_cards,
             undo_seconds=undo_seconds,
         )
-        app = app_of(here, folder, msgspec.structs.replace(CONFIG, console=console, **settings))
+        app = app_of(env, folder, msgspec.structs.replace(CONFIG, console=console, **settings))
 
         stop, bound = asyncio.Event(), asyncio.get_running_loop().create_future()
         console_app = make_console(console_ports(app))
         server_task = asyncio.create_task(serve(console_app, "127.0.0.1", port, stop, bound=bound.set_result))
         await bound
         try:
-            yield Office(here, app, console_app, console.url)
+            yield Office(env, app, console_app, console.url)
         finally:
             stop.set()
             await server_task

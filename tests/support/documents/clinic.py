@@ -1,4 +1,4 @@
-"""A town whose results and vaccinations go to Gosuslugi as signed documents, with one linked patient."""
+"""An environment with one linked patient, whose results and vaccinations are sent as signed documents."""
 
 from __future__ import annotations
 
@@ -45,63 +45,67 @@ async def clinic(
     emias: HandsOverDocuments | None = None,
     editions: Mapping[str, Sequence[str]] = NEWEST,
 ) -> AsyncIterator[Town]:
-    """`command`: signs for doctors. `remd`: where documents are registered.
+    """Create the environment, with dictionaries, an organization and Anna's linked policy.
 
-    `systems`: those of a clinic whose medmost has ended; it starts again over the same state.
-
-    `emias`: where documents are made and signed, if not here.
+    Args:
+        command: An external command that signs documents for doctors.
+        remd: The client of the registry.
+        systems: The systems of a previous environment, to simulate a restart on the same database.
+        emias: The source of signed documents, if medmost does not create them itself.
     """
-    about: dict[str, Any] = {"channels": CHANNELS, "clock": clock or HandClock(), "people": True}
-    async with town(folder, systems=systems, **about) as here:
-        drafts = DraftBuilder(here.context, EDITIONS, editions)
+    options: dict[str, Any] = {"channels": CHANNELS, "clock": clock or HandClock(), "people": True}
+    async with town(folder, systems=systems, **options) as env:
+        drafts = DraftBuilder(env.context, EDITIONS, editions)
         signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
         registration = (
-            Registration(here.context, here.database, drafts.shelf, remd, apply_result) if remd else None
+            Registration(env.context, env.database, drafts.shelf, remd, apply_result) if remd else None
         )
-        channel = RemdChannel(here.context, here.database, drafts, signer, command, registration, emias)
-        there = ChannelRouter(here.gosuslugi, dict.fromkeys(CHANNELS, channel))
-        here.engine.deliverers[G].system = here.engine.pollers[G].system = there
+        channel = RemdChannel(env.context, env.database, drafts, signer, command, registration, emias)
+        router = ChannelRouter(env.gosuslugi, dict.fromkeys(CHANNELS, channel))
+        env.engine.deliverers[G].system = env.engine.pollers[G].system = router
         if systems is not None:
-            await here.database.write(deliveries.release_in_flight)
-            yield here
+            await env.database.write(deliveries.release_in_flight)
+            yield env
             return
-        for one in samples().values():
-            await here.database.write(lambda tx, one=one: import_dictionary(tx, here.context, one, "anna"))
+        for dictionary in samples().values():
+            await env.database.write(
+                lambda tx, dictionary=dictionary: import_dictionary(tx, env.context, dictionary, "anna")
+            )
         organization = mappings()["organization"]
         clinic = {field.name: field.example for field in organization.rule.fields}
         clinic |= {"oid": "1.2.643.5.1.13.13.12.2.77.10425", "parent_oid": None}
-        here.emias.put("organization", organization.write(E, clinic, None))
-        await anna_arrives(here)
-        yield here
+        env.emias.put("organization", organization.write(E, clinic, None))
+        await anna_arrives(env)
+        yield env
 
 
-def record(kind: str, **other: Any) -> dict[str, Any]:
+def record(kind: str, **overrides: Any) -> dict[str, Any]:
     mapping = mappings()[kind]
     fields = mapping.read(E, mapping.rule.sample.shown(E)).fields
-    return mapping.write(E, fields | {"policy_number": ANNA} | other, None)
+    return mapping.write(E, fields | {"policy_number": ANNA} | overrides, None)
 
 
-async def deliver(here: Town) -> None:
-    await here.engine.poll_once()
-    while await here.engine.deliverers[G]._run_once():
+async def deliver(env: Town) -> None:
+    await env.engine.poll_once()
+    while await env.engine.deliverers[G]._run_once():
         pass
 
 
-async def waiting(here: Town) -> list[StoredDocument]:
-    cipher = here.context.cipher
-    return await here.database.read(lambda tx: documents.in_state(tx, cipher, DocumentState.UNSIGNED, 10))
+async def waiting(env: Town) -> list[StoredDocument]:
+    cipher = env.context.cipher
+    return await env.database.read(lambda tx: documents.in_state(tx, cipher, DocumentState.UNSIGNED, 10))
 
 
 async def signature(folder: Path, file: bytes, snils: str = DOCTOR) -> bytes:
     return await make_signer("ecdsa", *map(str, ecdsa_files(folder, snils))).sign_cms(file)
 
 
-async def sign(here: Town, document: StoredDocument, given: bytes) -> StoredDocument | None:
-    return await signing_queue.sign(here.database, here.context, document, given, "anna")
+async def sign(env: Town, document: StoredDocument, detached_signature: bytes) -> StoredDocument | None:
+    return await signing_queue.sign(env.database, env.context, document, detached_signature, "anna")
 
 
-async def sign_all(here: Town, folder: Path) -> None:
-    """The doctor signs whatever waits, and it goes on its way."""
-    for document in await waiting(here):
-        await sign(here, document, await signature(folder, document.contents.file, document.contents.doctor))
-    await deliver(here)
+async def sign_all(env: Town, folder: Path) -> None:
+    """Sign every unsigned document as its doctor, then run the deliveries."""
+    for document in await waiting(env):
+        await sign(env, document, await signature(folder, document.contents.file, document.contents.doctor))
+    await deliver(env)

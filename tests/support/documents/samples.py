@@ -1,4 +1,4 @@
-"""Documents made of the stand's world, with its dictionaries or the register's own."""
+"""Sample documents, rendered with the simulator's dictionaries or with the official ones."""
 
 from __future__ import annotations
 
@@ -32,16 +32,16 @@ CREATED = datetime.fromisoformat("2026-12-01T10:15:30+03:00")
 
 @cache
 def samples() -> dict[str, Dictionary]:
-    """The rows that the stand brings along."""
+    """Return the simulator's dictionaries by OID."""
     with TemporaryDirectory() as folder:
         write_dictionaries(Path(folder))
-        return {one.oid: one for one in read_dictionaries([Path(folder)])}
+        return {dictionary.oid: dictionary for dictionary in read_dictionaries([Path(folder)])}
 
 
-def example(kind: str, **other: Any) -> dict[str, Any]:
-    """The record that the kind's own file shows, as EMIAS has it."""
+def example(kind: str, **overrides: Any) -> dict[str, Any]:
+    """Return the canonical fields of the mapping's EMIAS sample, with `overrides` applied."""
     mapping = MAPPINGS[kind]
-    return mapping.read(Side.EMIAS, mapping.rule.sample.shown(Side.EMIAS)).fields | other
+    return mapping.read(Side.EMIAS, mapping.rule.sample.shown(Side.EMIAS)).fields | overrides
 
 
 def make(
@@ -60,5 +60,5 @@ def make(
     data = document_data(
         edition, record, PolicyHolder("42", policy or example("policy")), clinic, number, {}, CREATED
     )
-    known = samples() if dictionaries is None else dictionaries
-    return edition, render(edition, data, known, document_titles(KINDS, kind))
+    lookup = samples() if dictionaries is None else dictionaries
+    return edition, render(edition, data, lookup, document_titles(KINDS, kind))

@@ -1,7 +1,9 @@
-"""Random days of documents: whatever the register does, and wherever medmost is killed, each linked patient's
-document stands there once, in its latest version, and nobody else's ever.
+"""Randomized scenarios for document registration, with registry faults and medmost crashes.
 
-`make simulate ARGS="--documents 100 --seed N"` plays as many days as one likes.
+At the end of a scenario, the latest version of each linked patient's document must be registered exactly
+once. No document of an unlinked patient may ever be registered.
+
+To run more scenarios, use `make simulate ARGS="--documents 100 --seed N"`.
 """
 
 from __future__ import annotations
@@ -34,25 +36,25 @@ from support.memory.visits import ANNA
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 LINKED, WITHDRAWN, UNLINKED = ANNA, "7756410834100002", "7756410834100003"
-SHARE = 0.2
-"""How often each trouble strikes."""
-KILLS = 0.03
-"""How often medmost dies at a step: before and after each commit, and around each call.
+FAULT_PROBABILITY = 0.2
+"""The probability of each fault, at each point where it can occur."""
+KILL_PROBABILITY = 0.03
+"""The probability of a crash before and after each commit and each call.
 
-There are so many steps of `OTHERS` that those get a fraction of it.
+It is reduced for `FREQUENT_STEPS`, which would otherwise account for most crashes.
 """
-OTHERS = ("Poller", "Deliverer", "read_", "absorb")
+FREQUENT_STEPS = ("Poller", "Deliverer", "read_", "absorb")
 TEXTS = {"result": "conclusion", "vaccination": "series"}
-"""The field of a kind that people correct."""
+"""The field of each kind that users correct."""
 
 
 class Killed(BaseException):
-    """The process has ended here. What it had committed stays."""
+    """A simulated crash. Committed transactions are preserved."""
 
 
 @dataclass
 class Day:
-    """What happened, and what is wrong with its end."""
+    """The events of a scenario and the invariant violations at its end."""
 
     troubles: Counter[str] = field(default_factory=Counter)
     kills: Counter[str] = field(default_factory=Counter)
@@ -61,12 +63,12 @@ class Day:
 
 
 class _Process:
-    """One life of medmost: it dies at a random step, and does nothing more then."""
+    """One run of medmost. It crashes at a random step, after which every step raises `Killed`."""
 
-    def __init__(self, here: Town, day: Day, rnd: random.Random, register: Register) -> None:
+    def __init__(self, env: Town, day: Day, rng: random.Random, register: Register) -> None:
         self.dead, self.calm = False, False
-        self._day, self._rnd = day, rnd
-        database: Any = here.database
+        self._day, self._rnd = day, rng
+        database: Any = env.database
         self._write = database.write
         database.write = self._commit
         self.call = partial(self._step, "call", partial(Register.__call__, register))
@@ -75,75 +77,78 @@ class _Process:
         name = getattr(getattr(work, "func", work), "__qualname__", "").partition(".<")[0]
         return await self._step(name, self._write, work)
 
-    async def _step(self, name: str, act: Callable[[Any], Awaitable[Any]], about: Any) -> Any:
-        self._perhaps_dies(f"before {name}")
-        answer = await act(about)
-        self._perhaps_dies(f"after {name}")
-        return answer
+    async def _step(self, name: str, operation: Callable[[Any], Awaitable[Any]], argument: Any) -> Any:
+        self._maybe_crash(f"before {name}")
+        result = await operation(argument)
+        self._maybe_crash(f"after {name}")
+        return result
 
-    def _perhaps_dies(self, where: str) -> None:
-        often = KILLS / 30 if any(name in where for name in OTHERS) else KILLS
-        if not self.dead and not self.calm and self._rnd.random() < often:
+    def _maybe_crash(self, step: str) -> None:
+        probability = (
+            KILL_PROBABILITY / 30 if any(name in step for name in FREQUENT_STEPS) else KILL_PROBABILITY
+        )
+        if not self.dead and not self.calm and self._rnd.random() < probability:
             self.dead = True
-            self._day.kills[where] += 1
-            self._day.story.append(f"killed {where}")
+            self._day.kills[step] += 1
+            self._day.story.append(f"killed {step}")
         if self.dead:
             raise Killed
 
 
 class _People:
-    """Patients with an analysis and a vaccination each.
+    """Three patients, each with a lab result and a vaccination.
 
-    One is linked, one withdraws the consent in the middle of the day, one was never asked.
+    The first is linked, the second withdraws consent halfway through the scenario, and the third is never
+    linked.
     """
 
-    def __init__(self, rnd: random.Random) -> None:
-        self._rnd = rnd
+    def __init__(self, rng: random.Random) -> None:
+        self._rnd = rng
         self.texts: dict[tuple[str, str], tuple[str, str]] = {}  # kind and ref -> patient and last text
-        self.may_be_told: set[str] = set()  # of whom the register may hear: SNILS
+        self.may_be_told: set[str] = set()  # the SNILS of the patients whose data the registry may receive
 
-    async def arrive(self, here: Town) -> None:
+    async def arrive(self, env: Town) -> None:
         policy = mappings()["policy"]
-        example = {one.name: one.example for one in policy.rule.fields}
+        example = {rule.name: rule.example for rule in policy.rule.fields}
         self.may_be_told = {_digits(number) for number in (example["snils"], snils(2))}
         for number, patient in enumerate((WITHDRAWN, UNLINKED), 2):
             person = example | {"policy_number": patient, "snils": snils(number)}
-            here.emias.put("policy", policy.write(E, person, None))
-        await here.settles()
-        await here.links(WITHDRAWN)
+            env.emias.put("policy", policy.write(E, person, None))
+        await env.settles()
+        await env.links(WITHDRAWN)
         for patient in (LINKED, WITHDRAWN, UNLINKED):
             for kind, name in TEXTS.items():
                 values = {"policy_number": patient, name: "S0"}
                 values |= {"document_id": f"LAB-{patient[-2:]}"} if kind == "result" else {}
-                self.texts[kind, here.emias.put(kind, record(kind, **values))] = patient, "S0"
+                self.texts[kind, env.emias.put(kind, record(kind, **values))] = patient, "S0"
 
-    def correct(self, here: Town, number: int) -> None:
+    def correct(self, env: Town, number: int) -> None:
         kind, ref = self._rnd.choice(sorted(self.texts))
         self.texts[kind, ref] = self.texts[kind, ref][0], f"S{number}"
-        here.emias.edit(kind, ref, **{TEXTS[kind]: f"S{number}"})
+        env.emias.edit(kind, ref, **{TEXTS[kind]: f"S{number}"})
 
-    async def withdraw(self, here: Town) -> None:
-        def end(tx: Transaction) -> None:
-            for link in links.list_all(tx, here.context.cipher):
+    async def withdraw(self, env: Town) -> None:
+        def close(tx: Transaction) -> None:
+            for link in links.list_all(tx, env.context.cipher):
                 if link.policy_number == WITHDRAWN:
-                    close_link(tx, here.context, link.id, "anna")
+                    close_link(tx, env.context, link.id, "anna")
 
-        await here.database.write(end)
+        await env.database.write(close)
         self.may_be_told = {number for number in self.may_be_told if number != _digits(snils(2))}
 
     def wrong_in(self, register: Register) -> list[str]:
-        """Compares what stands in the register with what EMIAS shows of the linked patient."""
+        """Compare the registered documents with the records in EMIAS, and return the violations."""
         latest = [file.decode() for file in register.latest().values()]
-        wrong = []
+        errors = []
         for (kind, _), (patient, text) in self.texts.items():
             edition = {"result": "SPECIMENS", "vaccination": "IMM"}[kind]
             files = [file for file in latest if f'code="{edition}"' in file and patient in file]
-            right = [file for file in files if re.search(rf"\b{text}\b", file)]
-            if patient == LINKED and (len(files), len(right)) != (1, 1):
-                wrong.append(f"{kind}: {len(files)} documents, {len(right)} of them with {text}")
+            current = [file for file in files if re.search(rf"\b{text}\b", file)]
+            if patient == LINKED and (len(files), len(current)) != (1, 1):
+                errors.append(f"{kind}: {len(files)} documents, {len(current)} of them with {text}")
             if patient == UNLINKED and files:
-                wrong.append(f"{kind} of an unlinked patient is registered")
-        return wrong
+                errors.append(f"{kind} of an unlinked patient is registered")
+        return errors
 
 
 def _digits(number: str) -> str:
@@ -151,69 +156,69 @@ def _digits(number: str) -> str:
 
 
 async def play(seed: int, folder: Path, steps: int = 40) -> Day:
-    """Plays one day."""
-    rnd, clock, day, register = random.Random(seed), HandClock(), Day(), Register()
-    people, codes, calm = _People(rnd), sorted(load_error_actions()), False
+    """Run one scenario."""
+    rng, clock, day, register = random.Random(seed), HandClock(), Day(), Register()
+    patients, codes, faults_disabled = _People(rng), sorted(load_error_actions()), False
 
-    def strikes(trouble: str) -> bool:
-        struck = not calm and rnd.random() < SHARE
-        day.troubles[trouble] += struck
-        return struck
+    def has_fault(fault: str) -> bool:
+        injected = not faults_disabled and rng.random() < FAULT_PROBABILITY
+        day.troubles[fault] += injected
+        return injected
 
-    def hears(_: str, patient: str) -> None:
-        if patient not in people.may_be_told:
-            day.wrong.append(f"the register hears of {patient}")
+    def check_consent(_: str, patient: str) -> None:
+        if patient not in patients.may_be_told:
+            day.wrong.append(f"the registry received data of {patient}")
 
-    register.chance, register.hears = strikes, hears
-    register.refusal = lambda: rnd.choice(codes) if strikes("refusal") else ""
+    register.chance, register.hears = has_fault, check_consent
+    register.refusal = lambda: rng.choice(codes) if has_fault("refusal") else ""
     remd, systems, number = register.at(folder), None, 0
     while True:
-        async with clinic(folder, clock=clock, remd=remd, systems=systems) as here:
+        async with clinic(folder, clock=clock, remd=remd, systems=systems) as env:
             if systems is None:
-                await people.arrive(here)
-            systems = here.systems
-            register.calls(here)
-            process = _Process(here, day, rnd, register)
+                await patients.arrive(env)
+            systems = env.systems
+            register.calls(env)
+            process = _Process(env, day, rng, register)
             remd._soap._transport = process.call  # type: ignore[assignment]
             try:
                 while number < steps:
                     number += 1
                     day.story.append(f"step {number}")
-                    if rnd.random() < 0.5:
-                        people.correct(here, number)
+                    if rng.random() < 0.5:
+                        patients.correct(env, number)
                     if number == steps // 2:
-                        await people.withdraw(here)
-                    await _works(here, folder, register, rnd)
-                    clock.at += rnd.choice((1.0, 120.0, 700.0, 4000.0, 25_000.0))
-                calm = process.calm = True
+                        await patients.withdraw(env)
+                    await _run_cycle(env, folder, register, rng)
+                    clock.at += rng.choice((1.0, 120.0, 700.0, 4000.0, 25_000.0))
+                faults_disabled = process.calm = True
                 for _ in range(25):
-                    await here.database.write(partial(_release, here=here))
-                    await _works(here, folder, register)
+                    await env.database.write(partial(_release, env=env))
+                    await _run_cycle(env, folder, register)
                     clock.at += 3601
-                day.wrong += people.wrong_in(register)
+                day.wrong += patients.wrong_in(register)
                 day.wrong += [
                     f"{kind}: {states}"
                     for kind in TEXTS
-                    if set(states := await here.states(kind)) - {"level", "no_consent"}
+                    if set(states := await env.states(kind)) - {"level", "no_consent"}
                 ]
                 return day
             except Killed:
-                for task in here.engine.deliverers[G]._in_flight:
+                for task in env.engine.deliverers[G]._in_flight:
                     task.cancel()
 
 
-async def _works(here: Town, folder: Path, register: Register, rnd: random.Random | None = None) -> None:
-    """One round of everybody's work. `rnd`: some of them are idle."""
-    await deliver(here)
-    if rnd is None or rnd.random() < 0.7:
-        await sign_all(here, folder)
-    if rnd is None or rnd.random() < 0.7:
+async def _run_cycle(env: Town, folder: Path, register: Register, rng: random.Random | None = None) -> None:
+    """Run delivery, signing and the registry once. With `rng`, the last two are sometimes skipped."""
+    await deliver(env)
+    if rng is None or rng.random() < 0.7:
+        await sign_all(env, folder)
+    if rng is None or rng.random() < 0.7:
         await register.work()
 
 
-def _release(tx: Transaction, here: Town) -> None:
-    """People look at what the register has refused, and let it go on."""
-    work = UnitOfWork(tx, here.context, "test")
+def _release(tx: Transaction, env: Town) -> None:
+    """Retry the documents that the registry rejected, as an operator would."""
+    work = UnitOfWork(tx, env.context, "test")
     work.load(pairs.ids_in_states(tx, list(TEXTS), ["refused"], 100))
     for row in work.rows.values():
         row.pair.refused = None
@@ -221,19 +226,19 @@ def _release(tx: Transaction, here: Town) -> None:
     work.commit()
 
 
-def main(first: int, days: int, say: Callable[[str], None]) -> int:
-    """Plays so many days and tells what went wrong, with the seed."""
-    structlog.configure(processors=[_silent])
-    troubles, kills, wrong = Counter[str](), Counter[str](), 0
+def main(first: int, days: int, report: Callable[[str], None]) -> int:
+    """Run `days` scenarios, report each failure with its seed, and return the exit code."""
+    structlog.configure(processors=[_drop_log_event])
+    faults, kills, failed = Counter[str](), Counter[str](), 0
     for seed in range(first, first + days):
         with TemporaryDirectory() as folder:
             day = asyncio.run(play(seed, Path(folder)))
-        troubles, kills, wrong = troubles + day.troubles, kills + day.kills, wrong + bool(day.wrong)
+        faults, kills, failed = faults + day.troubles, kills + day.kills, failed + bool(day.wrong)
         if day.wrong:
-            say("\n".join([f"seed {seed}:", *day.wrong, *day.story]))
-    say(f"troubles: {dict(troubles)}\nkilled: {dict(kills)}\n{days} days from seed {first}, {wrong} wrong")
-    return 1 if wrong else 0
+            report("\n".join([f"seed {seed}:", *day.wrong, *day.story]))
+    report(f"faults: {dict(faults)}\nkilled: {dict(kills)}\n{days} days from seed {first}, {failed} failed")
+    return 1 if failed else 0
 
 
-def _silent(*_: Any) -> Any:
+def _drop_log_event(*_: Any) -> Any:
     raise structlog.DropEvent

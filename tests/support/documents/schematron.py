@@ -1,6 +1,4 @@
-"""The ministry's own rules for signed documents (XSD and Schematron),
-which stay outside of the repository.
-"""
+"""Validation of documents against the official XSD and Schematron rules, which are not in the repository."""
 
 from __future__ import annotations
 
@@ -11,7 +9,7 @@ from support.paths import SHARED
 
 FOLDER = SHARED / "schemas" / "semd"
 DICTIONARIES = FOLDER.parents[1] / "nsi"
-MISSING = f"the official rules are not here: {FOLDER}"
+MISSING = f"the official rules are missing: {FOLDER}"
 
 
 @cache
@@ -20,7 +18,7 @@ def _rules() -> OfficialRules:
 
 
 def misfits(edition: str, document: bytes) -> tuple[list[str], int]:
-    """What the rules say against a document, and how many Schematron rules have looked at it."""
-    found = _rules().check(edition, document)
-    assert found is not None
-    return [f"XSD: {words}" for words in found.xsd] + found.schematron, found.fired
+    """Return a document's validation errors and the number of Schematron rules that were applied to it."""
+    result = _rules().check(edition, document)
+    assert result is not None
+    return [f"XSD: {message}" for message in result.xsd] + result.schematron, result.fired

@@ -1,4 +1,4 @@
-"""Documents that wait for their doctors, of several clinics, doctors and days."""
+"""Unsigned documents from several clinics, doctors and days."""
 
 from __future__ import annotations
 
@@ -20,32 +20,44 @@ DAY = 86_400.0
 CLINICS = ("1.2.643.5.1.13.13.12.2.77.10425", "1.2.643.5.1.13.13.12.2.77.8075")
 
 
-async def three_documents(here: Office) -> list[int]:
-    """Three unsigned documents of Anna's: of two clinics, two doctors and three days."""
-    town = here.town
-    await anna_arrives(town)
+async def three_documents(env: Office) -> list[int]:
+    """Create three unsigned documents for Anna, from two clinics, two doctors and three days."""
+    backend = env.town
+    await anna_arrives(backend)
     sample = mappings()["result"].rule.sample
     assert sample is not None
     for number, clinic in enumerate((*CLINICS, CLINICS[0])):
-        own = {"policyNumber": ANNA, "lpuOid": clinic, "documentId": f"d-{number}"}
-        town.emias.put("result", sample.shown(Side.EMIAS) | own)
-    await town.settles()
-    anna = links.patient_index(town.context.cipher, ANNA)
+        fields = {"policyNumber": ANNA, "lpuOid": clinic, "documentId": f"d-{number}"}
+        backend.emias.put("result", sample.shown(Side.EMIAS) | fields)
+    await backend.settles()
+    anna = links.patient_index(backend.context.cipher, ANNA)
 
-    def keep(tx: Any) -> list[int]:
-        cipher = town.context.cipher
+    def store(tx: Any) -> list[int]:
+        cipher = backend.context.cipher
         rows = pairs.by_ids(tx, cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
         by_id = sorted(rows, key=lambda row: str((row.pair.emias.now or {})["document_id"]))
         index_clinics(tx, by_id)
-        people = ((ZVEREV, "Зверев Артём"), (ZVEREV, "Зверев Артём"), (LISIN, "Лисин Олег"))
+        doctors = ((ZVEREV, "Зверев Артём"), (ZVEREV, "Зверев Артём"), (LISIN, "Лисин Олег"))
         return [
-            documents.add(tx, cipher, StoredDocument(
-                id=0, uid=f"u{number}", pair=row.pair.id, kind="result", edition="186", version=1,
-                made_from=row.pair.emias.version, state=DocumentState.UNSIGNED, made_at=number * DAY,
-                changed_at=0.0, patient=row.patient_index,
-                contents=Contents(file=MINIMAL_FILE, doctor=snils, doctor_name=name),
-            )).id
-            for number, (row, (snils, name)) in enumerate(zip(by_id, people, strict=True))
-        ]  # fmt: skip
+            documents.add(
+                tx,
+                cipher,
+                StoredDocument(
+                    id=0,
+                    uid=f"u{number}",
+                    pair=row.pair.id,
+                    kind="result",
+                    edition="186",
+                    version=1,
+                    made_from=row.pair.emias.version,
+                    state=DocumentState.UNSIGNED,
+                    made_at=number * DAY,
+                    changed_at=0.0,
+                    patient=row.patient_index,
+                    contents=Contents(file=MINIMAL_FILE, doctor=snils, doctor_name=name),
+                ),
+            ).id
+            for number, (row, (snils, name)) in enumerate(zip(by_id, doctors, strict=True))
+        ]
 
-    return await town.database.write(keep)
+    return await backend.database.write(store)

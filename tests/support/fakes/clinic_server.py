@@ -1,8 +1,8 @@
-"""A clinic system with habits of its own, for tests of systems that a file describes.
+"""A fake clinic system with an unconventional API, for tests of system files.
 
-Everything goes by POST. A session is had by name and password and travels in a header of its own. Answers are
-wrapped, and a refusal has status 200. Ids are numbers, times have no zone, pages count from 1, and a write
-names the expected version in its body.
+All requests use POST. A client logs in with a name and password and sends the session ID in a custom header.
+Responses are wrapped in an envelope, and errors have status 200. IDs are integers, timestamps have no time
+zone, pages are numbered from 1, and a write specifies the expected version in its body.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class Refusal(Exception):
 
 
 class ClinicServer:
-    """Keeps patients in memory. `calls` holds every path that was asked."""
+    """A server that stores patients in memory and records the path of every request in `calls`."""
 
     def __init__(self) -> None:
         self.patients: dict[int, dict[str, Any]] = {}
@@ -41,22 +41,22 @@ class ClinicServer:
     ) -> dict[str, Any]:
         now = datetime.now(ZoneInfo("Europe/Moscow"))
         self._last = max(now, self._last + timedelta(milliseconds=1))
-        own = {
+        metadata = {
             "id": number,
             "rev": version,
             "changed": f"{self._last:%Y-%m-%dT%H:%M:%S.%f}",
             "removed": removed,
         }
-        self.patients[number] = record | own
+        self.patients[number] = record | metadata
         return self.patients[number]
 
     def _at_version(self, body: dict[str, Any]) -> dict[str, Any]:
-        known = self.patients.get(int(body["id"]))
-        if known is None:
+        existing = self.patients.get(int(body["id"]))
+        if existing is None:
             raise Refusal("NOT_FOUND", "no such patient")
-        if known["rev"] != body["rev"] or known["removed"]:
-            raise Refusal("REV_CHANGED", "somebody was faster")
-        return known
+        if existing["rev"] != body["rev"] or existing["removed"]:
+            raise Refusal("REV_CHANGED", "the record has changed")
+        return existing
 
     def login(self, body: dict[str, Any]) -> Any:
         if (body["name"], body["password"]) != (NAME, PASSWORD):
@@ -67,7 +67,7 @@ class ClinicServer:
     def list(self, body: dict[str, Any]) -> Any:
         since, page, size = body.get("changed_from", ""), int(body["page"]), int(body["rows"])
         rows = sorted(
-            (one for one in self.patients.values() if one["changed"] >= since), key=lambda one: one["changed"]
+            (row for row in self.patients.values() if row["changed"] >= since), key=lambda row: row["changed"]
         )
         return {"rows": rows[(page - 1) * size : page * size], "pages": -(-len(rows) // size), "time": _now()}
 
@@ -75,29 +75,31 @@ class ClinicServer:
         return {"patient": self.patients.get(int(body["id"]))}
 
     def create(self, body: dict[str, Any]) -> Any:
-        mark = body["patient"].get("partner_id")
-        known = next((one for one in self.patients.values() if mark and one.get("partner_id") == mark), None)
-        return {"patient": known or self._keep(len(self.patients) + 1, body["patient"], 1)}
+        origin = body["patient"].get("partner_id")
+        existing = next(
+            (row for row in self.patients.values() if origin and row.get("partner_id") == origin), None
+        )
+        return {"patient": existing or self._keep(len(self.patients) + 1, body["patient"], 1)}
 
     def update(self, body: dict[str, Any]) -> Any:
-        known = self._at_version(body)
-        record = body["patient"] | {"partner_id": known.get("partner_id")}
-        return {"patient": self._keep(known["id"], record, known["rev"] + 1)}
+        existing = self._at_version(body)
+        record = body["patient"] | {"partner_id": existing.get("partner_id")}
+        return {"patient": self._keep(existing["id"], record, existing["rev"] + 1)}
 
     def remove(self, body: dict[str, Any]) -> Any:
-        known = self._at_version(body)
-        return {"patient": self._keep(known["id"], known, known["rev"] + 1, removed=True)}
+        existing = self._at_version(body)
+        return {"patient": self._keep(existing["id"], existing, existing["rev"] + 1, removed=True)}
 
     def find(self, body: dict[str, Any]) -> Any:
         rows = [
-            one
-            for one in self.patients.values()
-            if all(one.get(name) == value for name, value in body.items())
+            row
+            for row in self.patients.values()
+            if all(row.get(name) == value for name, value in body.items())
         ]
         return {"rows": rows, "pages": 1, "time": _now()}
 
     async def answer(self, request: web.Request) -> web.Response:
-        """Every call: checks the session, answers in the envelope."""
+        """Validate the session, dispatch the request and wrap the result in the envelope."""
         self.calls.append(request.path)
         name, body = request.path.rsplit("/", 1)[-1], orjson.loads(await request.read())
         if name != "login" and request.headers.get("X-Session") not in self.sessions:
@@ -105,10 +107,10 @@ class ClinicServer:
                 {"ok": False, "error": {"code": "NO_SESSION", "text": "sign in"}}, status=401
             )
         try:
-            told = {"ok": True, "data": getattr(self, name)(body)}
-        except Refusal as refusal:
-            told = {"ok": False, "error": {"code": refusal.code, "text": refusal.text}}
-        return web.json_response(told)
+            envelope = {"ok": True, "data": getattr(self, name)(body)}
+        except Refusal as error:
+            envelope = {"ok": False, "error": {"code": error.code, "text": error.text}}
+        return web.json_response(envelope)
 
 
 def _now() -> str:
@@ -117,7 +119,7 @@ def _now() -> str:
 
 @asynccontextmanager
 async def clinic_server() -> AsyncIterator[tuple[ClinicServer, str]]:
-    """Yields the server and its address."""
+    """Run the server and yield it with its URL."""
     clinic, app, port = ClinicServer(), web.Application(), free_port()
     app.router.add_post("/{path:.*}", clinic.answer)
     runner = web.AppRunner(app)

@@ -1,9 +1,11 @@
-"""КУ ФЭР as a test plays it: a medmost that answers it over EMIAS in memory, and the calls of a booking.
+"""A fake КУ ФЭР that books visits through a medmost with an in-memory EMIAS.
 
-async with booking_town(tmp_path) as (here, hub):
-    await hub.knows(ANNA)
-    slot = await hub.free_time()
-    booked = await hub.book(slot)                  # .code "SUCCESS" or the code of an error, .booking
+For example:
+
+    async with booking_town(tmp_path) as (env, hub):
+        await hub.knows(ANNA)
+        slot, *_ = await hub.free_times()
+        response = await hub.book(slot)  # `response.code` is "SUCCESS" or an error code
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ DOCTOR = "08765430300"
 
 
 def at(clock: HandClock | None, hours: float = 24.0) -> str:
-    """A round hour from now, as EMIAS writes it."""
+    """Return the start of the current hour plus `hours`, in the format of EMIAS."""
     now = datetime.now(UTC) if clock is None else datetime.fromtimestamp(clock.at, UTC)
     return (
         now.astimezone(MOSCOW).replace(minute=0, second=0, microsecond=0) + timedelta(hours=hours)
@@ -51,13 +53,13 @@ def at(clock: HandClock | None, hours: float = 24.0) -> str:
 
 
 def record(kind: str, **fields: Any) -> dict[str, Any]:
-    """A record of EMIAS: the mapping's example with other values."""
+    """Return an EMIAS document built from the mapping's example, with `fields` replaced."""
     example = {field.name: field.example for field in mappings()[kind].rule.fields}
     return mappings()[kind].write(E, example | fields, None)
 
 
 class HubLine:
-    """What the hub is told of visits."""
+    """A stub of medmost's hub client that records the status notifications for visits."""
 
     def __init__(self) -> None:
         self.told: list[tuple[str, str, str]] = []
@@ -69,12 +71,12 @@ class HubLine:
         self.told.append((booking, status, comment))
 
     async def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing, because the stub holds no resources."""
 
 
 @dataclass
 class Said:
-    """An answer taken apart."""
+    """A parsed SOAP response."""
 
     answer: SoapResponse
     root: etree._Element = field(init=False)
@@ -83,7 +85,7 @@ class Said:
         self.root = etree.fromstring(self.answer.body)
 
     def all(self, name: str) -> list[str]:
-        return [one.text or "" for one in self.root.iter(f"{{*}}{name}")]
+        return [element.text or "" for element in self.root.iter(f"{{*}}{name}")]
 
     def one(self, name: str) -> str:
         return (self.all(name) or [""])[0]
@@ -99,7 +101,7 @@ class Said:
 
 @dataclass
 class HubCalls:
-    """Calls medmost as the hub does, in sessions of its own."""
+    """A client that calls medmost's endpoint as the hub does."""
 
     door: FerEndpoint
     bookings: Bookings
@@ -107,66 +109,74 @@ class HubCalls:
     sessions: dict[str, str] = field(default_factory=dict)
 
     async def close(self) -> None:
-        """Waits for what goes on behind the answers."""
+        """Wait for the background tasks that continue after a response is sent."""
         await self.door.close()
         await self.bookings.close()
 
     async def call(
-        self, method: str, fields: str = "", *, session: str = "s-1", namespace: str = V2,
-        address: str = "127.0.0.1", gone: asyncio.Event | None = None,
-    ) -> Said:  # fmt: skip
-        question = f"<Session_ID>{session}</Session_ID>{fields}"
-        body = f'<{method}Request xmlns="{namespace}">{question}</{method}Request>'
+        self,
+        method: str,
+        fields: str = "",
+        *,
+        session: str = "s-1",
+        namespace: str = V2,
+        address: str = "127.0.0.1",
+        gone: asyncio.Event | None = None,
+    ) -> Said:
+        content = f"<Session_ID>{session}</Session_ID>{fields}"
+        body = f'<{method}Request xmlns="{namespace}">{content}</{method}Request>'
         call = IncomingCall(
             {"content-type": "text/xml"}, build_envelope(body), address, gone or asyncio.Event()
         )
         return Said(await self.door(call))
 
-    async def knows(self, number: str, *, session: str = "s-1", **other: str) -> Said:
-        given = {
+    async def knows(self, number: str, *, session: str = "s-1", **overrides: str) -> Said:
+        defaults = {
             "OMS_Number": number,
             "Last_Name": "воробьева",
             "First_Name": " АЛЁНА",
             "Birth_Date": "1985-03-15",
         }
-        data = "".join(f"<{name}>{value}</{name}>" for name, value in (given | other).items())
+        data = "".join(f"<{name}>{value}</{name}>" for name, value in (defaults | overrides).items())
         return await self.call("GetPatientInfo", f"<Patient_Data>{data}</Patient_Data>", session=session)
 
-    async def free_times(self, clinic: str = CLINIC, **more: Any) -> list[str]:
-        asked = f"<Specialist_SNILS>{DOCTOR}</Specialist_SNILS><MO_OID>{clinic}</MO_OID>"
-        return (await self.call("GetScheduleInfo", asked, **more)).all("Slot_Id")
+    async def free_times(self, clinic: str = CLINIC, **options: Any) -> list[str]:
+        fields = f"<Specialist_SNILS>{DOCTOR}</Specialist_SNILS><MO_OID>{clinic}</MO_OID>"
+        return (await self.call("GetScheduleInfo", fields, **options)).all("Slot_Id")
 
-    async def book(self, slot: str, clinic: str = CLINIC, **more: Any) -> Said:
+    async def book(self, slot: str, clinic: str = CLINIC, **options: Any) -> Said:
         return await self.call(
-            "CreateAppointment", f"<Slot_Id>{slot}</Slot_Id><MO_OID>{clinic}</MO_OID>", **more
+            "CreateAppointment", f"<Slot_Id>{slot}</Slot_Id><MO_OID>{clinic}</MO_OID>", **options
         )
 
-    async def cancel(self, booking: str, **more: Any) -> Said:
+    async def cancel(self, booking: str, **options: Any) -> Said:
         reason = "<Canceled_Reason>CANCELED_BY_PATIENT</Canceled_Reason>"
-        return await self.call("CancelAppointment", f"<Book_Id_Mis>{booking}</Book_Id_Mis>{reason}", **more)
+        return await self.call(
+            "CancelAppointment", f"<Book_Id_Mis>{booking}</Book_Id_Mis>{reason}", **options
+        )
 
 
 def answering(
-    here: Town, line: HubLine, within: float = 5.0, forward: Any = None, settings: FerSettings | None = None
+    env: Town, line: HubLine, within: float = 5.0, forward: Any = None, settings: FerSettings | None = None
 ) -> HubCalls:
-    """The door of this medmost."""
-    directory = Directory(here.context, load_posts())
-    bookings = Bookings(here.context, here.database, directory, here.engine.deliverers[E], here.engine.wakeup)
-    dialect, guesses = ResponseRenderer(Templates(), load_codes()), AttemptThrottle(here.context.clock.now)
-    door = FerEndpoint(
-        here.context,
-        here.database,
+    """Create the booking endpoint for `env` and return a client for it."""
+    directory = Directory(env.context, load_posts())
+    bookings = Bookings(env.context, env.database, directory, env.engine.deliverers[E], env.engine.wakeup)
+    renderer, throttle = ResponseRenderer(Templates(), load_codes()), AttemptThrottle(env.context.clock.now)
+    endpoint = FerEndpoint(
+        env.context,
+        env.database,
         settings or FerSettings(answer_within=within),
         directory,
         bookings,
-        dialect,
-        guesses,
+        renderer,
+        throttle,
         forward,
     )
-    return HubCalls(door, bookings, line)
+    return HubCalls(endpoint, bookings, line)
 
 
-def _shown_visit(kind: str, doc: Any) -> Any:
+def _read_fields(kind: str, doc: Any) -> Any:
     return mappings()[kind].read(G, doc).fields
 
 
@@ -177,42 +187,42 @@ async def booking_town(
     systems: dict[Side, Any] | None = None,
     within: float = 5.0,
     hours: int = 6,
-    **more: Any,
+    **options: Any,
 ) -> AsyncIterator[tuple[Town, HubCalls]]:
-    """A medmost whose visits go by КУ ФЭР, with a clinic, a doctor, free times and two patients at EMIAS.
+    """Create a medmost that books through КУ ФЭР. EMIAS has a clinic, a doctor, free slots and two patients.
 
-    `systems`: those of a town that was closed, so that medmost starts again.
+    To simulate a restart, pass the `systems` of a previous environment.
     """
     line, channels = HubLine(), dict[str, FerChannel]()
     memory = systems or both_systems()
-    rules = more | ({} if clock is None else {"clock": clock})
-    ends = {G: ChannelRouter(getattr(memory[G], "exchange", memory[G]), channels), E: memory[E]}
-    async with town(folder, systems=ends, channels=CHANNELS, books=True, **rules) as here:
-        held = LocalRecords(here.database, here.context.cipher)
-        channel = FerChannel(held, line, _shown_visit, here.context.clock.now)  # type: ignore[arg-type]  # tests are untyped
+    env_options = options | ({} if clock is None else {"clock": clock})
+    routed_systems = {G: ChannelRouter(getattr(memory[G], "exchange", memory[G]), channels), E: memory[E]}
+    async with town(folder, systems=routed_systems, channels=CHANNELS, books=True, **env_options) as env:
+        local_records = LocalRecords(env.database, env.context.cipher)
+        channel = FerChannel(local_records, line, _read_fields, env.context.clock.now)  # type: ignore[arg-type]  # tests are untyped
         channels.update(dict.fromkeys(CHANNELS, channel))
         if systems is None:
-            open_clinic(here, clock, hours)
-            await here.settles()
-        hub = answering(here, line, within)
-        yield here, hub
+            open_clinic(env, clock, hours)
+            await env.settles()
+        hub = answering(env, line, within)
+        yield env, hub
         await hub.close()
 
 
-def open_clinic(here: Town, clock: HandClock | None, hours: int) -> None:
-    here.emias.put("organization", record("organization", oid=CLINIC, parent_oid=None))
-    here.emias.put("schedule", record("schedule", organization_oid=CLINIC, from_date=None, to_date=None))
+def open_clinic(env: Town, clock: HandClock | None, hours: int) -> None:
+    env.emias.put("organization", record("organization", oid=CLINIC, parent_oid=None))
+    env.emias.put("schedule", record("schedule", organization_oid=CLINIC, from_date=None, to_date=None))
     for hour in range(hours):
-        here.emias.put("slot", record("slot", starts_at=at(clock, 24 + hour), ends_at=at(clock, 25 + hour)))
+        env.emias.put("slot", record("slot", starts_at=at(clock, 24 + hour), ends_at=at(clock, 25 + hour)))
     for number in (ANNA, BORIS):
-        here.emias.put("policy", record("policy", policy_number=number, snils=None))
+        env.emias.put("policy", record("policy", policy_number=number, snils=None))
 
 
-def visits(here: Town) -> list[dict[str, Any]]:
-    """The visits at EMIAS."""
-    return [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
+def visits(env: Town) -> list[dict[str, Any]]:
+    """Return the documents of all visits in EMIAS."""
+    return [env.emias.doc("visit", ref) for ref in env.emias.refs("visit")]
 
 
-async def at_gosuslugi(here: Town, booking: str) -> Observation | None:
-    """The visit as the citizen knows it."""
-    return await here.engine.systems[G].read("visit", booking)
+async def at_gosuslugi(env: Town, booking: str) -> Observation | None:
+    """Return the visit as Gosuslugi reports it to the citizen."""
+    return await env.engine.systems[G].read("visit", booking)

@@ -1,4 +1,4 @@
-"""ФЕРЗЛ as a test plays it, and its official schema, which stays outside of the repository."""
+"""A fake ФЕРЗЛ client, and validation against the official schema, which is not in the repository."""
 
 from __future__ import annotations
 
@@ -11,24 +11,24 @@ from medmost.features.insurance.client import DeferredResponse
 from support.paths import SHARED
 
 FOLDER = SHARED / "schemas" / "ferzl" / "xsd"
-MISSING = f"the official schema of ФЕРЗЛ is not here: {FOLDER}"
+MISSING = f"the official schema of ФЕРЗЛ is missing: {FOLDER}"
 ASYNC = {
     "getPersonDataPollRequest": "AsyncPollRequest",
     "getPersonDataResponse": "AsyncStartResponse",
     "getPersonDataPollResponse": "AsyncPollResponse",
 }
-"""Messages of answers that come later, and their types. The schema has the types only."""
+"""The types of the asynchronous messages. The schema defines the types, but not the elements."""
 
 
 def misfits(element: etree._Element) -> list[str]:
-    """What the official schema says against a message."""
+    """Validate a message against the official schema and return the errors."""
     schema = etree.XMLSchema(etree.parse(FOLDER / "mpiPersonInfoSchema.xsd"))
     schema.validate(element)
     return [str(error.message) for error in schema.error_log]
 
 
 def later_misfits(element: etree._Element) -> list[str]:
-    """The same for a message about an answer that comes later."""
+    """Validate an asynchronous message against its type in the schema and return the errors."""
     name = etree.QName(element)
     text = (
         f'<s:schema xmlns:s="http://www.w3.org/2001/XMLSchema" targetNamespace="{name.namespace}" '
@@ -42,20 +42,20 @@ def later_misfits(element: etree._Element) -> list[str]:
 
 
 def body_of(envelope: bytes) -> etree._Element:
-    """The element in a SOAP envelope."""
+    """Return the element in the body of a SOAP envelope."""
     return etree.fromstring(envelope).find("{*}Body")[0]
 
 
 def person(*policies: tuple[str, bool | None], clinics: Any = ()) -> RegisteredPerson:
-    return RegisteredPerson(tuple(RegisteredPolicy(*one) for one in policies), frozenset(clinics))
+    return RegisteredPerson(tuple(RegisteredPolicy(*policy) for policy in policies), frozenset(clinics))
 
 
 class Register:
-    """Answers as it is told: by number a person, an error, or a list of them, one for each question."""
+    """A client with scripted responses: a person, an exception, or a list of them returned in order."""
 
     def __init__(self) -> None:
         self.knows: dict[str, Any] = {}
-        self.asked: list[tuple[str, str]] = []  # number, name of the question
+        self.asked: list[tuple[str, str]] = []  # policy number and request ID
         self.kept: dict[str, Any] = {}
         self.fetched: list[str] = []
 
@@ -67,12 +67,12 @@ class Register:
         self.fetched.append(token)
         return self._given(self.kept[token])
 
-    def _given(self, answer: Any) -> RegisteredPerson | DeferredResponse:
-        if isinstance(answer, list):
-            answer = answer.pop(0) if len(answer) > 1 else answer[0]
-        if isinstance(answer, Exception):
-            raise answer
-        return answer
+    def _given(self, response: Any) -> RegisteredPerson | DeferredResponse:
+        if isinstance(response, list):
+            response = response.pop(0) if len(response) > 1 else response[0]
+        if isinstance(response, Exception):
+            raise response
+        return response
 
     async def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing, because the stub holds no resources."""

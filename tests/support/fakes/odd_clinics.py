@@ -1,8 +1,8 @@
-"""Four made-up clinic systems with habits of their own, over one store of patients.
+"""Four fictional clinic systems with unconventional APIs, built on one patient store.
 
-`register` speaks JSON-RPC, `cabinet` has a cookie and sends bare lists, `journal` is old: it shows ids only,
-sorted by number, and checks nothing. `archive` shows rows by their keys, and fails where others refuse. What
-else each does stands in its file, `tests/contract/odd_clinics/NAME.yaml`.
+`register` uses JSON-RPC. `cabinet` uses a session cookie and returns bare lists. `journal` lists only IDs,
+sorted by number, and has no conditional writes. `archive` returns rows keyed by ID and reports a conflict as
+a server error. Each is described by a system file, `tests/contract/odd_clinics/NAME.yaml`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ Doc = dict[str, Any]
 
 
 class Refusal(Exception):
-    """`code` as the system has it, and a status for systems that use them."""
+    """An error with the system's own code and, if the system uses one, an HTTP status."""
 
     def __init__(self, code: int | str, status: int = 400) -> None:
         super().__init__(str(code))
@@ -34,9 +34,7 @@ class Refusal(Exception):
 
 
 class Patients:
-    """What all three keep: patients by number, each with a version,
-    a time of change and perhaps a mark of ours.
-    """
+    """The common storage: patients by number, each with a version and a modification time."""
 
     def __init__(self) -> None:
         self.rows: dict[int, Doc] = {}
@@ -53,20 +51,26 @@ class Patients:
         return session
 
     def keep(self, number: int, row: Doc) -> int:
-        """Keeps the patient as changed now. Changes are at least a millisecond apart and never ahead of time:
-        a pass leaves to the next one what changed after it began.
+        """Store a new version of a patient.
+
+        The delay makes timestamps unique to the millisecond without moving them into the future. A polling
+        cycle would defer a change with a future timestamp to the next cycle.
         """
         self.rows[number], self.times[number] = row, datetime.now(UTC)
         self.versions[number] = self.versions.get(number, 0) + 1
         time.sleep(0.002)
         return number
 
-    def create(self, row: Doc, mark: Callable[[Doc], Any]) -> int:
-        known = [number for number, one in self.rows.items() if mark(row) and mark(one) == mark(row)]
-        return known[0] if known else self.keep(1000 + len(self.versions), row)
+    def create(self, row: Doc, origin_of: Callable[[Doc], Any]) -> int:
+        existing = [
+            number
+            for number, stored in self.rows.items()
+            if origin_of(row) and origin_of(stored) == origin_of(row)
+        ]
+        return existing[0] if existing else self.keep(1000 + len(self.versions), row)
 
     def at_version(self, number: int, version: Any, stale: int | str, status: int = 400) -> Doc:
-        """The patient whom a write is about. A version that is no number is another one."""
+        """Return the patient to be written. Raise the error `stale` if the version does not match exactly."""
         if number not in self.rows or self.versions[number] != version:
             raise Refusal(stale, status)
         return self.rows[number]
@@ -76,23 +80,22 @@ class Patients:
         self.deleted[number] = datetime.now(UTC)
 
     def since(self, at: datetime | None) -> list[int]:
-        """Numbers of those changed since then, by the time of change."""
+        """Return the numbers of the patients modified at or after `at`, ordered by modification time."""
         return sorted((n for n in self.rows if at is None or self.times[n] >= at), key=self.times.__getitem__)
 
 
-# ---------------------------------------------------------------- register: JSON-RPC
 class Register(Patients):
-    """Everything goes to /rpc; the session's key is a member of `params`, and every error has status 200."""
+    """A JSON-RPC server. The session key is passed in `params`, and errors have status 200."""
 
     async def answer(self, request: web.Request) -> web.Response:
         call = orjson.loads(await request.read())
         self.calls.append(call["method"])
-        told: Doc = {"jsonrpc": "2.0", "id": call["id"]}
+        response: Doc = {"jsonrpc": "2.0", "id": call["id"]}
         try:
-            told["result"] = self._result(call["method"], call["params"])
-        except Refusal as refusal:
-            told["error"] = {"code": refusal.code, "message": f"refused: {refusal.code}"}
-        return web.json_response(told)
+            response["result"] = self._result(call["method"], call["params"])
+        except Refusal as error:
+            response["error"] = {"code": error.code, "message": f"refused: {error.code}"}
+        return web.json_response(response)
 
     def _shown(self, number: int) -> Doc:
         if number in self.deleted:
@@ -102,8 +105,13 @@ class Register(Patients):
                 "ver": self.versions[number] + 1,
                 "ts": _ms(self.deleted[number]),
             }
-        own = {"no": number, "state": "ACTIVE", "ver": self.versions[number], "ts": _ms(self.times[number])}
-        return self.rows[number] | own
+        metadata = {
+            "no": number,
+            "state": "ACTIVE",
+            "ver": self.versions[number],
+            "ts": _ms(self.times[number]),
+        }
+        return self.rows[number] | metadata
 
     def _result(self, method: str, params: Doc) -> Any:
         if method == "auth.open":
@@ -114,14 +122,14 @@ class Register(Patients):
 
     def _list(self, params: Doc) -> Doc:
         at = datetime.fromtimestamp(params["from"] / 1000, UTC) if "from" in params else None
-        gone = [n for n, when in self.deleted.items() if at is None or when >= at]
-        rows = sorted(map(self._shown, [*self.since(at), *gone]), key=lambda row: row["ts"])
+        deleted = [n for n, when in self.deleted.items() if at is None or when >= at]
+        rows = sorted(map(self._shown, [*self.since(at), *deleted]), key=lambda row: row["ts"])
         start, size = params["skip"], params["take"]
         more = "Y" if len(rows) > start + size else "N"
         return {"page": {"rows": rows[start : start + size], "more": more}, "now": _ms(datetime.now(UTC))}
 
     def _get(self, params: Doc) -> Doc:
-        if params["no"] not in {*self.rows, *self.deleted}:  # a number, not a text
+        if params["no"] not in {*self.rows, *self.deleted}:  # the ID must be an integer, not a string
             raise Refusal(4040)
         return self._shown(params["no"])
 
@@ -138,36 +146,31 @@ class Register(Patients):
         return {"no": params["no"]}
 
     def _find(self, params: Doc) -> Doc:
-        wanted = params["by"]
-        found = [
+        criteria = params["by"]
+        matches = [
             self._shown(n)
             for n, row in self.rows.items()
-            if wanted == {name: row.get(name) for name in wanted}
+            if criteria == {name: row.get(name) for name in criteria}
         ]
-        return {"page": {"rows": found, "more": "N"}, "now": _ms(datetime.now(UTC))}
+        return {"page": {"rows": matches, "more": "N"}, "now": _ms(datetime.now(UTC))}
 
 
 def _ms(at: datetime) -> int:
     return int(at.timestamp() * 1000)
 
 
-# ---------------------------------------------------------------- cabinet: a cookie and bare lists
 class Cabinet(Patients):
-    """Times of the Urals to the minute, numbers of pages in headers,
-    and a change that holds only what has changed.
-    """
+    """A REST server with partial updates, totals in headers, and Urals time at minute precision."""
 
     async def answer(self, request: web.Request) -> web.Response:
         self.calls.append(f"{request.method} {request.path}")
         try:
             return await self._answered(request)
-        except Refusal as refusal:
-            return web.json_response(
-                {"errors": [{"id": refusal.code, "text": "refused"}]}, status=refusal.status
-            )
+        except Refusal as error:
+            return web.json_response({"errors": [{"id": error.code, "text": "refused"}]}, status=error.status)
 
     async def _answered(self, request: web.Request) -> web.Response:
-        raw, asked, path = await request.read(), request.query, request.path
+        raw, query, path = await request.read(), request.query, request.path
         if path == "/login":
             form = {name: values[0] for name, values in parse_qs(raw.decode()).items()}
             session = self.open_session(form.get("user"), form.get("pass"))
@@ -175,15 +178,15 @@ class Cabinet(Patients):
         if request.headers.get("Cookie", "").removeprefix("SID=") not in self.sessions:
             raise Refusal("no session", 401)
         if path == "/people/search":
-            wanted = orjson.loads(raw)["number"]
+            policy_number = orjson.loads(raw)["number"]
             return web.json_response(
-                [self._shown(n) for n, row in self.rows.items() if _number(row) == wanted]
+                [self._shown(n) for n, row in self.rows.items() if _number(row) == policy_number]
             )
         if path == "/people/removed":
-            page = int(asked["page"])
+            page = int(query["page"])
             return web.json_response([{"id": n} for n in sorted(self.deleted)][(page - 1) * 2 : page * 2])
         if path == "/people" and request.method == "GET":
-            return self._page(asked)
+            return self._page(query)
         if path == "/people":
             number = self.create(orjson.loads(raw), lambda row: row.get("ext"))
             return web.Response(status=201, headers={"Location": f"/people/{number}"})
@@ -192,25 +195,25 @@ class Cabinet(Patients):
             if number not in self.rows:
                 raise Refusal("gone" if number in self.deleted else "unknown", 404)
             return web.json_response(self._shown(number))
-        known = self.at_version(number, int(asked["rev"]), "rev", 409)
+        existing = self.at_version(number, int(query["rev"]), "rev", 409)
         if request.method == "DELETE":
             self.delete(number)
         else:
-            self.keep(number, {k: v for k, v in (known | orjson.loads(raw)).items() if v is not None})
+            self.keep(number, {k: v for k, v in (existing | orjson.loads(raw)).items() if v is not None})
         return web.Response(status=204)
 
     def _shown(self, number: int) -> Doc:
         changed = self.times[number].astimezone(URALS).strftime("%d.%m.%Y %H:%M")
         return self.rows[number] | {"id": number, "rev": self.versions[number], "edited": changed}
 
-    def _page(self, asked: Any) -> web.Response:
-        if "ext" in asked:
+    def _page(self, query: Any) -> web.Response:
+        if "ext" in query:
             return web.json_response(
-                [self._shown(n) for n, row in self.rows.items() if row.get("ext") == asked["ext"]]
+                [self._shown(n) for n, row in self.rows.items() if row.get("ext") == query["ext"]]
             )
-        since = asked.get("after")
+        since = query.get("after")
         at = datetime.strptime(since, "%d.%m.%Y %H:%M").replace(tzinfo=URALS) if since else None
-        numbers, page, size = self.since(at), int(asked["page"]), int(asked["per"])
+        numbers, page, size = self.since(at), int(query["page"]), int(query["per"])
         rows = [self._shown(n) for n in numbers[(page - 1) * size : page * size]]
         return web.json_response(rows, headers={"X-Total-Count": str(len(numbers))})
 
@@ -219,27 +222,26 @@ def _number(row: Doc) -> Any:
     return next((paper["number"] for paper in row.get("papers", ()) if paper["type"] == "OMS"), None)
 
 
-# ---------------------------------------------------------------- journal: ids only, no conditions
 class Journal(Patients):
-    """Its list holds ids by number, always two a page. The time of change is all it knows of versions."""
+    """A server that lists only IDs, two per page. The modification time serves as the version."""
 
     async def answer(self, request: web.Request) -> web.Response:
         self.calls.append(f"{request.method} {request.path}")
         try:
-            told = {"success": "Y", "data": self._data(request, await request.read())}
-        except Refusal as refusal:
-            told = {"success": "N", "code": refusal.code, "text": "refused"}
-        return web.json_response(told)
+            response = {"success": "Y", "data": self._data(request, await request.read())}
+        except Refusal as error:
+            response = {"success": "N", "code": error.code, "text": "refused"}
+        return web.json_response(response)
 
     def _data(self, request: web.Request, raw: bytes) -> Any:
         if request.headers.get("X-Key") != PASSWORD:
             raise Refusal(1)
-        path, asked, body = request.path, request.query, orjson.loads(raw) if raw else {}
+        path, query, body = request.path, request.query, orjson.loads(raw) if raw else {}
         if path == "/card/changed":
             since = (
-                datetime.fromisoformat(asked["since"]).replace(tzinfo=MOSCOW) if "since" in asked else None
+                datetime.fromisoformat(query["since"]).replace(tzinfo=MOSCOW) if "since" in query else None
             )
-            numbers, start = sorted(self.since(since)), int(asked["start"]) - 1
+            numbers, start = sorted(self.since(since)), int(query["start"]) - 1
             return {"cards": [{"card_id": n} for n in numbers[start : start + 2]], "all": len(numbers)}
         if path == "/card/by-policy":
             return next(
@@ -247,7 +249,7 @@ class Journal(Patients):
             )
         if path == "/card/new":
             return self.keep(1000 + len(self.versions), body)
-        number = int(asked["card"])
+        number = int(query["card"])
         if number not in self.rows:
             raise Refusal(1044)
         if path == "/card/delete":
@@ -260,16 +262,15 @@ class Journal(Patients):
         return self.rows[number] | {"card_id": number, "saved": changed}
 
 
-# ---------------------------------------------------------------- archive: rows by key, failures as answers
 class Archive(Patients):
-    """Nothing found is status 204, a newer version status 500. Papers say by a number what they are."""
+    """A server that returns 204 for no match and 500 for a version conflict. Document types are numeric."""
 
     async def answer(self, request: web.Request) -> web.Response:
         self.calls.append(request.path)
         try:
             body = self._data(request, orjson.loads(await request.read() or b"{}"))
-        except Refusal as refusal:
-            return web.json_response({"exception": refusal.code, "message": "refused"}, status=refusal.status)
+        except Refusal as error:
+            return web.json_response({"exception": error.code, "message": "refused"}, status=error.status)
         headers = {"X-Time": str(_ms(datetime.now(UTC)))}
         return (
             web.Response(status=204, headers=headers)
@@ -280,47 +281,49 @@ class Archive(Patients):
     def _data(self, request: web.Request, body: Doc) -> Doc | None:
         if request.headers.get("X-Auth-Token") != PASSWORD:
             raise Refusal("AccessDeniedException", 401)
-        path, asked = request.path.removeprefix("/rest/patient/"), request.query
+        path, query = request.path.removeprefix("/rest/patient/"), request.query
         if path == "list":
-            since, first, most = int(asked.get("from", 0)), int(asked["first"]), int(asked["most"])
+            since, first, limit = int(query.get("from", 0)), int(query["first"]), int(query["most"])
             rows = [self._shown(number) for number in (*self.rows, *self.deleted)]
             rows = sorted(
                 (row for row in rows if row["ts"] >= since), key=lambda row: (row["ts"], row["uid"])
             )
-            return self._by_key(rows[first : first + most])
+            return self._by_key(rows[first : first + limit])
         if path == "by-mark":
             return self._by_key(
-                [self._shown(n) for n, row in self.rows.items() if row.get("mark") == asked["mark"]]
+                [self._shown(n) for n, row in self.rows.items() if row.get("mark") == query["mark"]]
             )
         if path == "by-policy":
-            found = [
+            matches = [
                 n
                 for n, row in self.rows.items()
                 if {"type": 1, "number": body["enp"]} in row.get("papers", ())
             ]
-            return self._by_key([self._shown(number) for number in found])
+            return self._by_key([self._shown(number) for number in matches])
         if path == "create":
             return self._shown(self.create(body, lambda row: row.get("mark")))
-        number = int(asked["uid"]) if asked["uid"].isdigit() else 0
+        number = int(query["uid"]) if query["uid"].isdigit() else 0
         if number not in self.versions:
             return None
         if path != "get":
             version = int(request.headers["X-Lock"])
-            known = self.at_version(number, version, "OptimisticLockException", 500)
+            existing = self.at_version(number, version, "OptimisticLockException", 500)
             if path == "delete":
                 self.delete(number)
             else:
-                self.keep(number, body | {"mark": known.get("mark")})
+                self.keep(number, body | {"mark": existing.get("mark")})
         return self._shown(number)
 
     def _shown(self, number: int) -> Doc:
-        gone = number in self.deleted
-        own = {
+        is_deleted = number in self.deleted
+        metadata = {
             "uid": str(number),
-            "lock": self.versions[number] + gone,
-            "removed": "true" if gone else "false",
+            "lock": self.versions[number] + is_deleted,
+            "removed": "true" if is_deleted else "false",
         }
-        return self.rows.get(number, {}) | own | {"ts": _ms(self.deleted.get(number, self.times[number]))}
+        return (
+            self.rows.get(number, {}) | metadata | {"ts": _ms(self.deleted.get(number, self.times[number]))}
+        )
 
     @staticmethod
     def _by_key(rows: list[Doc]) -> Doc | None:
@@ -329,7 +332,7 @@ class Archive(Patients):
 
 @asynccontextmanager
 async def serving(clinic: Register | Cabinet | Journal | Archive) -> AsyncIterator[str]:
-    """Yields the address at which the clinic answers."""
+    """Serve a clinic on a free port and yield its URL."""
     app, port = web.Application(), free_port()
     app.router.add_route("*", "/{path:.*}", clinic.answer)
     runner = web.AppRunner(app)

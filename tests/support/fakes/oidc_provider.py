@@ -1,6 +1,4 @@
-"""A small OpenID provider on Authlib's server:
-discovery, codes that insist on PKCE and a nonce, signed ID tokens.
-"""
+"""A minimal OpenID provider built on Authlib, with discovery, mandatory PKCE and nonce, and ID tokens."""
 
 from __future__ import annotations
 
@@ -75,17 +73,17 @@ class Code(AuthorizationCodeMixin):  # type: ignore[misc]  # untyped
 
 
 @contextmanager
-def openid_provider(people: list[Person]) -> Iterator[str]:
-    """Its issuer. Who posts `sub` to the authorization endpoint is that person."""
+def openid_provider(users: list[Person]) -> Iterator[str]:
+    """Run the provider and yield its issuer URL. A client logs in by posting a user's `sub` to `/in`."""
     app, codes, issuer = Flask(__name__), dict[str, Code](), [""]
-    known = {one.sub: one for one in people}
+    users_by_sub = {person.sub: person for person in users}
     key = RSAKey.generate_key(2048, {"use": "sig", "kid": "one"})
 
     class Grant(grants.AuthorizationCodeGrant):  # type: ignore[misc]  # untyped
-        def save_authorization_code(self, code: str, asked: Any) -> None:
-            data = asked.payload.data
+        def save_authorization_code(self, code: str, oauth_request: Any) -> None:
+            data = oauth_request.payload.data
             names = ("redirect_uri", "scope", "nonce", "code_challenge", "code_challenge_method")
-            codes[code] = Code(sub=asked.user.sub, **{name: data[name] for name in names})
+            codes[code] = Code(sub=oauth_request.user.sub, **{name: data[name] for name in names})
 
         def query_authorization_code(self, code: str, client: Any) -> Code | None:
             return codes.get(code)
@@ -94,11 +92,11 @@ def openid_provider(people: list[Person]) -> Iterator[str]:
             codes.clear()
 
         def authenticate_user(self, authorization_code: Code) -> Person:
-            return known[authorization_code.sub]
+            return users_by_sub[authorization_code.sub]
 
-    class Proof(OpenIDCode):  # type: ignore[misc]  # untyped
-        def exists_nonce(self, nonce: str, asked: Any) -> bool:
-            return any(one.nonce == nonce for one in codes.values())
+    class IdToken(OpenIDCode):  # type: ignore[misc]  # untyped
+        def exists_nonce(self, nonce: str, oauth_request: Any) -> bool:
+            return any(code.nonce == nonce for code in codes.values())
 
         def resolve_client_private_key(self, client: Any) -> Any:
             return key
@@ -113,36 +111,38 @@ def openid_provider(people: list[Person]) -> Iterator[str]:
             return {"sub": user.sub, **user.claims}
 
     server = AuthorizationServer(app, query_client=lambda _: Client(), save_token=lambda *_: None)
-    server.register_grant(Grant, [Proof(require_nonce=True), CodeChallenge(required=True)])
+    server.register_grant(Grant, [IdToken(require_nonce=True), CodeChallenge(required=True)])
 
     @app.get("/.well-known/openid-configuration")
-    def described() -> Any:
+    def discovery() -> Any:
         return jsonify(
-            issuer=issuer[0], authorization_endpoint=f"{issuer[0]}/in", token_endpoint=f"{issuer[0]}/token",
+            issuer=issuer[0],
+            authorization_endpoint=f"{issuer[0]}/in",
+            token_endpoint=f"{issuer[0]}/token",
             jwks_uri=f"{issuer[0]}/keys",
-        )  # fmt: skip
+        )
 
     @app.get("/keys")
     def keys() -> Any:
         return jsonify(KeySet([key]).as_dict(private=False))
 
     @app.post("/in")
-    def come_in() -> Any:
-        person = known[request.form["sub"]]
-        asked = server.get_consent_grant(end_user=person)
-        return server.create_authorization_response(grant_user=person, grant=asked)
+    def authorize() -> Any:
+        person = users_by_sub[request.form["sub"]]
+        grant = server.get_consent_grant(end_user=person)
+        return server.create_authorization_response(grant_user=person, grant=grant)
 
     @app.post("/token")
     def token() -> Any:
         return server.create_token_response()
 
-    made = make_server("127.0.0.1", 0, app, threaded=True)
-    issuer[0] = f"http://127.0.0.1:{made.server_port}"
-    thread = threading.Thread(target=made.serve_forever, args=(0.05,))
+    http_server = make_server("127.0.0.1", 0, app, threaded=True)
+    issuer[0] = f"http://127.0.0.1:{http_server.server_port}"
+    thread = threading.Thread(target=http_server.serve_forever, args=(0.05,))
     thread.start()
     try:
         yield issuer[0]
     finally:
-        made.shutdown()
+        http_server.shutdown()
         thread.join()
-        made.server_close()
+        http_server.server_close()

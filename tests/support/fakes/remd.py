@@ -1,4 +1,4 @@
-"""РЭМД as medmost meets it: it takes cards, asks for files, and calls back when a test lets it `work`."""
+"""A fake РЭМД that accepts registration requests, then fetches the files and calls back during `work`."""
 
 from __future__ import annotations
 
@@ -36,13 +36,14 @@ ADDRESS = "https://ips.example.org/emdr"
 
 
 class Register:
-    """`registered`: what stands there for good, by localUid.
+    """The registry. `registered` contains the registered files by localUid.
 
-    Its troubles are switches; `chance` draws them one by one where a test wants a bad day.
+    Boolean attributes enable individual faults. For random faults, set `chance` to a function that receives
+    the name of a fault and returns whether to inject it.
     """
 
     def __init__(self) -> None:
-        # taken and not yet answered: localUid -> MessageID, card
+        # Accepted requests that have no result yet: localUid -> (MessageID, request).
         self.cards: dict[str, tuple[str, Message]] = {}
         self.heard: list[str] = []
         self.registered: dict[str, bytes] = {}
@@ -50,14 +51,15 @@ class Register:
         self.one_patient_at_a_time = False
         self.unreachable = self.loses_answers = self.hasty = self.silent = False
         self.chance: Callable[[str], bool] = lambda _: False
-        self.hears: Callable[[str, str], None] = lambda *_: None  # of a document and its patient's SNILS
+        # Receives the localUid and the patient's SNILS.
+        self.hears: Callable[[str, str], None] = lambda *_: None
         self.refusal: Callable[[], str] = lambda: ""
-        # results that nobody has heard yet: localUid, MessageID, code, words
+        # Results that medmost has not received yet: (localUid, MessageID, error code, error message).
         self.untold: list[tuple[str, str, str, str]] = []
         self.door: RemdEndpoint | None = None
 
     def at(self, folder: Path) -> RemdClient:
-        """The register as the settings of a clinic name it."""
+        """Return a medmost client that uses this registry as its transport."""
         settings = RemdSettings(
             url=ADDRESS, client_entity_id="5d1a6f0e", reply_to="https://clinic.example.org/remd"
         )
@@ -70,19 +72,19 @@ class Register:
             load_error_actions(),
         )
 
-    def calls(self, here: Town, trusted: Sequence[bytes] = ()) -> None:
-        """It knows the door of this town. `trusted`: certificates of which one has to sign its calls."""
+    def calls(self, env: Town, trusted: Sequence[bytes] = ()) -> None:
+        """Send callbacks to the endpoint of `env`. If `trusted` is set, the endpoint requires a signature."""
         self.door = RemdEndpoint(
-            here.context, here.database, Templates(), load_error_actions(), lambda: None, trusted=trusted
+            env.context, env.database, Templates(), load_error_actions(), lambda: None, trusted=trusted
         )
 
     async def close(self) -> None:
-        """Nothing to close."""
+        """Do nothing, because the fake holds no resources."""
 
-    # ------------------------------------------------------------ registerDocument
+    # Requests from medmost.
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         if self.unreachable or self.chance("unreachable"):
-            raise NoResponse("nobody there", arrived=False)
+            raise NoResponse("connection refused", arrived=False)
         message = read_message(request.body or b"")
         assert message.version == "1.2"
         if message.name == "searchRegistryItemRequest":
@@ -91,43 +93,43 @@ class Register:
         uid = message.text("localUid")
         self.heard.append(uid)
         self.hears(uid, message.text("patient/snils"))
-        answer = "<e:status>success</e:status>"
+        response = "<e:status>success</e:status>"
         if uid in self.registered:
-            words = f"Документ уже зарегистрирован: {self._number(uid)}"
-            answer = f"<e:status>error</e:status>{_errors('e', 'NOT_UNIQUE_PROVIDED_ID', words)}"
+            error_message = f"Документ уже зарегистрирован: {self._number(uid)}"
+            response = f"<e:status>error</e:status>{_errors('e', 'NOT_UNIQUE_PROVIDED_ID', error_message)}"
         elif not self.chance("card forgotten"):
             self.cards[uid] = message.header("MessageID"), message
         if self.hasty or self.chance("result before the answer"):
             await self.work()
         if self.loses_answers or self.chance("answer lost"):
-            raise NoResponse("the line is cut", arrived=True)
-        body = f'<e:registerDocumentResponse xmlns:e="{SERVICE}">{answer}</e:registerDocumentResponse>'
+            raise NoResponse("connection reset", arrived=True)
+        body = f'<e:registerDocumentResponse xmlns:e="{SERVICE}">{response}</e:registerDocumentResponse>'
         return HttpResponse(200, {}, build_envelope(body, "1.2"))
 
     def _search(self, message: Message) -> HttpResponse:
-        """Says what it has, as the real one does: by name and time, without the number."""
+        """Return the matching documents. As in the real registry, they have no registry number by default."""
         self.searched += 1
         if self.searches is False:
             return HttpResponse(500, {}, fault("there is no such method", "1.2"))
-        asked = message.text("organization"), message.text("patientSnils")
-        if not asked[1] and self.one_patient_at_a_time:
-            refusal = f"<e:status>error</e:status>{_errors('e', 'NO_SNILS', 'Нужен СНИЛС')}"
-            return _found(refusal)
-        found = [uid for uid, file in self.registered.items() if asked[1] in ("", whose(file)[1])]
-        found = [uid for uid in found if whose(self.registered[uid])[0] == asked[0]]
-        numbers = [f"<e:emdrId>{self._number(uid)}</e:emdrId>" * self.tells_numbers for uid in found]
+        criteria = message.text("organization"), message.text("patientSnils")
+        if not criteria[1] and self.one_patient_at_a_time:
+            error = f"<e:status>error</e:status>{_errors('e', 'NO_SNILS', 'Нужен СНИЛС')}"
+            return _search_response(error)
+        matches = [uid for uid, file in self.registered.items() if criteria[1] in ("", whose(file)[1])]
+        matches = [uid for uid in matches if whose(self.registered[uid])[0] == criteria[0]]
+        numbers = [f"<e:emdrId>{self._number(uid)}</e:emdrId>" * self.tells_numbers for uid in matches]
         items = "".join(
             f"<e:item><e:localUid>{uid}</e:localUid>{number}</e:item>"
-            for uid, number in zip(found, numbers, strict=True)
+            for uid, number in zip(matches, numbers, strict=True)
         )
-        return _found(f"<e:status>success</e:status><e:matches>{items}</e:matches>")
+        return _search_response(f"<e:status>success</e:status><e:matches>{items}</e:matches>")
 
     def _number(self, uid: str) -> str:
         return f"186.77.26.12.{list(self.registered).index(uid):09}"
 
-    # ------------------------------------------------------------ its own work, and the callback
-    async def work(self, refuses: str = "", words: str = "Не принято") -> None:
-        """Asks for the file of each card that it has taken, looks at it, and says what has become of it."""
+    # Background processing and callbacks.
+    async def work(self, refuses: str = "", error_message: str = "Не принято") -> None:
+        """Fetch and validate the file of each accepted request, then send the results to medmost."""
         for uid, (message_id, card) in list(self.cards.items()):
             if self.chance("result late") or uid not in self.cards:
                 continue
@@ -140,14 +142,16 @@ class Register:
                 assert _patient(card) == _patient_of(file)
                 self.registered[uid] = file
             if not self.silent and not self.chance("result lost"):
-                self.untold += [(uid, message_id, code, words)] * (2 if self.chance("result twice") else 1)
+                self.untold += [(uid, message_id, code, error_message)] * (
+                    2 if self.chance("result twice") else 1
+                )
         if self.chance("results out of order"):
             self.untold.reverse()
         while self.untold:
             result = self.untold.pop(0)
             try:
                 await self.tell(*result)
-            except BaseException:  # nobody has heard it: it comes again
+            except BaseException:  # medmost did not receive the result, so retry it later
                 self.untold.append(result)
                 raise
 
@@ -156,44 +160,46 @@ class Register:
             f"<e:getDocumentFileRequest "
             f'xmlns:e="{SERVICE}"><e:localUid>{uid}</e:localUid></e:getDocumentFileRequest>'
         )
-        answer = read_message(await self._call(body))
-        assert answer.text("status") == ("success" if answer.text("data") else "error")
-        file = base64.b64decode(answer.text("data"))
+        response = read_message(await self._call(body))
+        assert response.text("status") == ("success" if response.text("data") else "error")
+        file = base64.b64decode(response.text("data"))
         if file:
             self.hears(uid, whose(file)[1])
         return file
 
-    async def tell(self, uid: str, message_id: str, code: str = "", words: str = "") -> None:
-        about = f"<c:relatesToMessage>{message_id}</c:relatesToMessage><c:localUid>{uid}</c:localUid>"
+    async def tell(self, uid: str, message_id: str, code: str = "", error_message: str = "") -> None:
+        reference = f"<c:relatesToMessage>{message_id}</c:relatesToMessage><c:localUid>{uid}</c:localUid>"
         item = f"<c:emdrId>{self._number(uid)}</c:emdrId>" if not code else ""
         result = f"<c:status>success</c:status><c:registryItem>{item}</c:registryItem>"
         if code:
-            result = f"<c:status>error</c:status>{_errors('c', code, words)}"
+            result = f"<c:status>error</c:status>{_errors('c', code, error_message)}"
         await self._call(
-            f'<c:registerDocumentResult xmlns:c="{CALLBACK}">{about}{result}</c:registerDocumentResult>'
+            f'<c:registerDocumentResult xmlns:c="{CALLBACK}">{reference}{result}</c:registerDocumentResult>'
         )
 
     async def _call(self, body: str) -> bytes:
         assert self.door is not None
-        answer = await self.door(IncomingCall({}, build_envelope(body, "1.1"), "127.0.0.1", asyncio.Event()))
-        assert answer.status == 200
-        return answer.body
+        response = await self.door(
+            IncomingCall({}, build_envelope(body, "1.1"), "127.0.0.1", asyncio.Event())
+        )
+        assert response.status == 200
+        return response.body
 
-    # ------------------------------------------------------------ what stands there
+    # Registered documents.
     def latest(self) -> dict[str, bytes]:
-        """The newest version of each set. No number is given twice."""
+        """Return the latest version of each document set, and assert that version numbers are unique."""
         numbers = Counter(_version(file) for file in self.registered.values())
         assert not numbers or max(numbers.values()) == 1, numbers
         return {_version(file)[0]: file for file in sorted(self.registered.values(), key=_version)}
 
 
-def _found(body: str) -> HttpResponse:
+def _search_response(body: str) -> HttpResponse:
     name = "searchRegistryItemResponse"
     return HttpResponse(200, {}, build_envelope(f'<e:{name} xmlns:e="{SERVICE}">{body}</e:{name}>', "1.2"))
 
 
-def _errors(prefix: str, code: str, words: str) -> str:
-    item = f"<{prefix}:code>{code}</{prefix}:code><{prefix}:message>{words}</{prefix}:message>"
+def _errors(prefix: str, code: str, message: str) -> str:
+    item = f"<{prefix}:code>{code}</{prefix}:code><{prefix}:message>{message}</{prefix}:message>"
     return f"<{prefix}:errors><{prefix}:item>{item}</{prefix}:item></{prefix}:errors>"
 
 

@@ -1,8 +1,10 @@
-"""A whole medmost over both systems in memory: what a person or a network does to them, then `settles`.
+"""A complete medmost between two in-memory systems.
 
-async with town(tmp_path) as here:
-    ref = here.emias.put("policy", {...})
-    await here.settles()
+A test changes the systems or injects faults, and then synchronizes them:
+
+    async with town(tmp_path) as env:
+        ref = env.emias.put("policy", {...})
+        await env.settles()
 """
 
 from __future__ import annotations
@@ -41,7 +43,7 @@ MASTER = bytes(range(32))
 
 
 class HandClock(Clock):
-    """Moves when a test moves it."""
+    """A clock that advances only when a test changes `at`."""
 
     def __init__(self) -> None:
         self.at = 1_795_000_000.0
@@ -52,6 +54,8 @@ class HandClock(Clock):
 
 @dataclass
 class Town:
+    """The engine, its database and both in-memory systems."""
+
     context: Context
     database: Database
     systems: dict[Side, MemorySystem]
@@ -66,48 +70,51 @@ class Town:
         return self.systems[Side.EMIAS]
 
     async def settles(self, rounds: int = 4) -> None:
-        """Polls and delivers until a round brings nothing new."""
+        """Poll and deliver until a polling cycle finds no changes, at most `rounds` times."""
         for _ in range(rounds):
-            passed = await self.engine.poll_once()
+            results = await self.engine.poll_once()
             for deliverer in self.engine.deliverers.values():
                 await deliverer.run_until_idle(1.0)
-            if not any(one.new for one in passed.values()):
+            if not any(result.new for result in results.values()):
                 return
 
     async def links(self, *policies: str) -> None:
-        """These patients have given their consent."""
+        """Link these policies, as if their holders had given consent, and read their records."""
         cipher, now = self.context.cipher, self.context.clock.now()
 
         def add(tx: Any) -> None:
             for number in policies:
-                given = {
+                link = {
                     "account": f"oid-{number}",
                     "policy_number": number,
                     "consent": {},
                     "consent_hash": "",
                 }
-                links.add(tx, cipher, at=now, **given)
+                links.add(tx, cipher, at=now, **link)
 
         await self.database.write(add)
         patients = [links.patient_index(cipher, number) for number in policies]
         await read_backlog(self.context, self.database, self.engine.pollers, patients)
 
     async def states(self, kind: str) -> dict[str, int]:
-        """How many pairs of a kind stand how."""
+        """Return the number of open pairs of a kind in each state."""
         query = "SELECT state, COUNT(*) FROM pair WHERE kind = ? AND state != 'closed' GROUP BY state"
         return dict(await self.database.read(lambda tx: tx.execute(query, (kind,)).fetchall()))
 
     def inhabit(self, people: int, seed: int, today: date) -> World:
-        """The stand's synthetic world moves in; EMIAS refuses visits on hours that are taken there."""
+        """Fill both systems with the simulator's synthetic data. EMIAS rejects bookings of occupied slots."""
         world = build_world(people, seed, today)
         kinds = {mapping.kind.collection: name for name, mapping in self.context.mappings.items()}
         for side, seeds in zip(BOTH, (world.gosuslugi, world.emias), strict=True):
             for collection, kind in kinds.items():
-                for one in seeds.get(collection, []):
-                    self.systems[side].put(kind, one.body, one.id, one.changed_at)
-        taken = {doc["startTime"] + doc["scheduleId"] for doc in self._booked() if doc.get("scheduleId")}
+                for seed_record in seeds.get(collection, []):
+                    self.systems[side].put(kind, seed_record.body, seed_record.id, seed_record.changed_at)
+        occupied = {doc["startTime"] + doc["scheduleId"] for doc in self._booked() if doc.get("scheduleId")}
         self.emias.refuses(
-            "visit", "SIM_SLOT_TAKEN", "Это время уже занято", lambda doc: _hour(doc) in taken and _fresh(doc)
+            "visit",
+            "SIM_SLOT_TAKEN",
+            "Это время уже занято",
+            lambda doc: _slot_key(doc) in occupied and _is_new_booking(doc),
         )
         return world
 
@@ -116,33 +123,33 @@ class Town:
         return [doc for doc in docs if doc["status"] == "BOOKED"]
 
 
-def _hour(doc: dict[str, Any]) -> str:
+def _slot_key(doc: dict[str, Any]) -> str:
     return f"{doc.get('startTime')}{doc.get('scheduleId')}"
 
 
-def _fresh(doc: dict[str, Any]) -> bool:
+def _is_new_booking(doc: dict[str, Any]) -> bool:
     return doc.get("status") == "BOOKED" and "id" not in doc
 
 
 def _now() -> datetime:
-    """The clock that medmost reads too: a change is as young as it looks."""
+    """Return the real time, which medmost also uses, so that timestamps are consistent with its clock."""
     return datetime.now(UTC)
 
 
 @cache
 def mappings() -> dict[str, KindMapping]:
-    """Read and compiled once: they are values."""
+    """Return the built-in mappings. They are immutable, so they are compiled only once."""
     return load_mappings()
 
 
 @cache
 def empty_state() -> bytes:
-    """A migrated state without rows: every town begins with a copy."""
+    """Return the contents of an empty, migrated database file. Each environment starts with a copy."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "state.db"
         upgrade.upgrade(path)
-        with closing(sqlite3.connect(path)) as base:
-            base.execute("PRAGMA journal_mode = delete")
+        with closing(sqlite3.connect(path)) as connection:
+            connection.execute("PRAGMA journal_mode = delete")
         return path.read_bytes()
 
 
@@ -158,22 +165,23 @@ async def town(
     people: bool = False,
     channels: Mapping[str, Any] | None = None,
     database: Database | None = None,
-    **house_rules: Any,
+    **context_options: Any,
 ) -> AsyncIterator[Town]:
-    """An empty town; every kind stands at `stage`. `house_rules`: what this house has other than usual.
+    """Create a medmost with an empty database, or reopen the one in `folder`.
 
-    `people`: patients have keys of their own, in a file beside the state.
-
-    `database`: an open one in place of a file in `folder`; it is closed in the end.
-
-    `channels`: kind -> channel to Gosuslugi, as `[gosuslugi.channels]` has it.
-
-    `overlay`: mapping files of its own. `systems`:
-    those of a town that was closed, so that medmost starts again.
+    Args:
+        folder: The directory for the database and the key file.
+        stage: The stage of every kind.
+        overlay: A directory with mapping files that override the built-in ones.
+        systems: The systems of a previous environment, to simulate a restart.
+        people: Whether each patient has a separate encryption key, stored in a key file.
+        channels: The Gosuslugi channel of each kind, as in `[gosuslugi.channels]`.
+        database: An open database to use instead of a file. It is closed on exit.
+        context_options: Keyword arguments for the engine's `Context`.
     """
-    read = load_mappings(overlay) if overlay is not None else dict(mappings())
-    read = with_channels(read, channels or {})
-    context = Context(read, Cipher(master), **house_rules)
+    kind_mappings = load_mappings(overlay) if overlay is not None else dict(mappings())
+    kind_mappings = with_channels(kind_mappings, channels or {})
+    context = Context(kind_mappings, Cipher(master), **context_options)
     context.cipher.people = PatientKeyFile.read(folder / "medmost.people") if people else None
     path = folder / "state.db"
     if database is None:
@@ -181,14 +189,14 @@ async def town(
             path.write_bytes(empty_state())
         database = await SqliteDatabase(path).open()
 
-    def open_kinds(tx: Any) -> None:
+    def initialize(tx: Any) -> None:
         fresh = settings.check_key(tx, context.cipher)
         if people:
             erasure.verify_patient_keys(tx, context.cipher, folder / "medmost.people", make=True, fresh=fresh)
         for kind in context.mappings:
             stages.set_stage(tx, kind, stage)
 
-    await database.write(open_kinds)
+    await database.write(initialize)
     database.keys = key_ring.CipherKeys(context.cipher)
     systems = systems or {side: MemorySystem(side, _now) for side in BOTH}
     engine = Engine(context, database, dict(systems), Wakeup(), pace or PollInterval(), in_flight=in_flight)

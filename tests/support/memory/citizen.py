@@ -24,25 +24,25 @@ def default_terms(operator: str = "Стенд", **changes: Any) -> Terms:
     return Terms(**{"kinds": kinds, "legal": Legal(operator=operator)} | changes)
 
 
-def citizen_pages(here: Town, operator: str = "Стенд", **changes: Any) -> Linking:
+def citizen_pages(env: Town, operator: str = "Стенд", **changes: Any) -> Linking:
     """Return the service. `changes` overrides attributes of its `Terms`."""
-    kinds = tuple(mapping.kind for mapping in here.context.mappings.values())
+    kinds = tuple(mapping.kind for mapping in env.context.mappings.values())
     no_login: Any = None
     return Linking(
-        here.engine,
+        env.engine,
         no_login,
-        partial(status, here.engine),
+        partial(status, env.engine),
         console="http://127.0.0.1",
         portal="",
         terms=default_terms(operator, kinds=kinds, **changes),
     )
 
 
-def session_of(here: Town, number: str, oid: str = "", *, verified: bool = True, **changes: Any) -> Visit:
+def session_of(env: Town, number: str, oid: str = "", *, verified: bool = True, **changes: Any) -> Visit:
     """Return a session of the person on a policy in EMIAS. The account defaults to that of `Town.links`."""
     policies = (
-        mappings()["policy"].read(Side.EMIAS, here.emias.doc("policy", ref))
-        for ref in here.emias.refs("policy")
+        mappings()["policy"].read(Side.EMIAS, env.emias.doc("policy", ref))
+        for ref in env.emias.refs("policy")
     )
     fields = next(policy.fields for policy in policies if policy.fields["policy_number"] == number)
     names = ("last_name", "first_name", "patronymic", "birth_date", "snils", "sex")
@@ -56,7 +56,7 @@ def session_of(here: Town, number: str, oid: str = "", *, verified: bool = True,
     return Visit(state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account)
 
 
-def operator_app(here: Town, folder: Path) -> Any:
+def operator_app(env: Town, folder: Path) -> Any:
     """Return the parts of an `App` that the operations on reports, pairs, links and erasure use."""
     config = SimpleNamespace(
         environment=SimpleNamespace(name="test"),
@@ -66,10 +66,10 @@ def operator_app(here: Town, folder: Path) -> Any:
         folder=folder,
     )
     return SimpleNamespace(
-        context=here.context,
-        database=here.database,
-        engine=here.engine,
-        wakeup=here.engine.wakeup,
-        systems=here.systems,
+        context=env.context,
+        database=env.database,
+        engine=env.engine,
+        wakeup=env.engine.wakeup,
+        systems=env.systems,
         config=config,
     )

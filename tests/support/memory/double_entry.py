@@ -1,4 +1,4 @@
-"""People who enter the same records at both systems in memory, for tests of double entry, shadow and gate."""
+"""Simulated clerks who enter the same records in both systems, for tests of double entry and gates."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ DEMO = Gate(profile="demo", people=1, patience=0)
 
 
 class HandClock(Clock):
-    """Stands still until it is moved. Systems in memory stamp by the real clock, so it begins there."""
+    """The real clock plus an adjustable offset. In-memory systems use real time for their timestamps."""
 
     def __init__(self) -> None:
         self.ahead = 0.0
@@ -33,16 +33,14 @@ class HandClock(Clock):
 
 
 class Clerks:
-    """`enter` puts a record into one system as its people write it;
-    `over` lets the time for second entries pass.
-    """
+    """Users who enter records in both systems and review the mismatches."""
 
-    def __init__(self, here: Town, settings: Gate) -> None:
-        self.here, self.settings = here, settings
-        self.trials = TrialMonitor(here.engine, settings)
+    def __init__(self, env: Town, settings: Gate) -> None:
+        self.here, self.settings = env, settings
+        self.trials = TrialMonitor(env.engine, settings)
 
     def doc(self, side: Side, kind: str, **fields: Any) -> dict[str, Any]:
-        """By the shipped mapping, whatever the house's own says: people know their system."""
+        """Build a document with the built-in mapping, because users are not affected by a faulty overlay."""
         sample = mappings()[kind].rule.sample
         assert sample is not None
         return mappings()[kind].write(side, fields, sample.gosuslugi if side is G else sample.emias)
@@ -52,9 +50,9 @@ class Clerks:
 
     def change(self, side: Side, kind: str, ref: str, **fields: Any) -> None:
         doc = mappings()[kind].write(side, fields, self.here.systems[side].doc(kind, ref))
-        own = {"id", "version", "updatedAt", "originId", "редакция", "изменено", "внешнийИд"}
+        metadata = {"id", "version", "updatedAt", "originId", "редакция", "изменено", "внешнийИд"}
         self.here.systems[side].edit(
-            kind, ref, **{name: value for name, value in doc.items() if name not in own}
+            kind, ref, **{name: value for name, value in doc.items() if name not in metadata}
         )
 
     async def both(self, kind: str, **fields: Any) -> None:
@@ -66,6 +64,7 @@ class Clerks:
         await self.here.engine.poll_once()
 
     async def over(self) -> None:
+        """Advance the clock past the deadline for second entries, and evaluate the pending comparisons."""
         clock = self.here.context.clock
         assert isinstance(clock, HandClock)
         clock.ahead += self.here.context.grace + 1
@@ -77,30 +76,30 @@ class Clerks:
         kinds = list(self.here.context.mappings)
         return await self.here.database.read(lambda tx: comparisons.page(tx, wanted, kinds, limit=1000))
 
-    async def judge(self, one: Comparison, verdict: str) -> None:
+    async def judge(self, comparison: Comparison, verdict: str) -> None:
         await self.here.database.write(
-            lambda tx: review.record_verdict(tx, self.here.context, one.id, verdict, "clerk")
+            lambda tx: review.record_verdict(tx, self.here.context, comparison.id, verdict, "clerk")
         )
 
     async def stage(self, kind: str, stage: str, actor: str = "anna") -> dict[str, Any]:
-        work = self.here
-        return await work.database.write(
-            lambda tx: transitions.ask(tx, work.context, self.settings, kind, stage, actor)
+        env = self.here
+        return await env.database.write(
+            lambda tx: transitions.ask(tx, env.context, self.settings, kind, stage, actor)
         )
 
     async def gate(self, kind: str) -> ShownGate:
         return await self.here.database.read(lambda tx: gate.look(tx, self.here.context, self.settings, kind))
 
     async def audited(self, kind: str, *differing: dict[str, str | None]) -> None:
-        """An audit has found these differences, and no others."""
-        told = {kind: list(differing)}
+        """Record an audit that found exactly these differences."""
+        findings = {kind: list(differing)}
         await self.here.database.write(
-            lambda tx: gate.record_audit_result(tx, self.here.context, [kind], told)
+            lambda tx: gate.record_audit_result(tx, self.here.context, [kind], findings)
         )
 
 
 @asynccontextmanager
-async def clerks(folder: Path, settings: Gate = DEMO, **more: Any) -> AsyncIterator[Clerks]:
-    """An empty town whose kinds are observed; each goes on trial by `stage`."""
-    async with town(folder, stage="observe", clock=HandClock(), **more) as here:
-        yield Clerks(here, settings)
+async def clerks(folder: Path, settings: Gate = DEMO, **options: Any) -> AsyncIterator[Clerks]:
+    """Create an empty environment with every kind in the `observe` stage. `Clerks.stage` starts a trial."""
+    async with town(folder, stage="observe", clock=HandClock(), **options) as env:
+        yield Clerks(env, settings)

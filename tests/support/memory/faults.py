@@ -1,4 +1,4 @@
-"""What networks and systems do to calls: `goes_down`, `loses_answers`, `refuses`, `meanwhile`."""
+"""Fault injection for in-memory systems: outages, lost responses, rejections and races."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Call = Literal["page", "read", "write", "delete", "find", "probe", "subscribe"]
 
 @dataclass
 class Rule:
-    """A refusal: which calls, how often, in which words."""
+    """A rule that rejects the writes that match `when`, either `times` times or indefinitely."""
 
     kind: str
     said: str
@@ -26,7 +26,7 @@ class Rule:
 
 
 class Troubles:
-    """Faults in waiting, each used up by the calls that meet it."""
+    """Scheduled faults. Each one is consumed by the calls that it affects."""
 
     def __init__(self) -> None:
         self.calls: Counter[str] = Counter()
@@ -39,34 +39,34 @@ class Troubles:
         self._meanwhile: list[tuple[Call, Callable[[], object], int]] = []
 
     def goes_down(self, calls: int | None = None) -> None:
-        """No connection, for so many calls or until `comes_back`."""
+        """Fail with a connection error for the next `calls` calls, or until `comes_back` is called."""
         self.down, self._down_calls = True, calls
 
     def comes_back(self) -> None:
         self.down, self._down_calls = False, None
 
     def loses_answers(self, count: int = 1) -> None:
-        """The next writes have their effect, and nobody hears of it."""
+        """Apply the next `count` writes, but drop their responses."""
         self._lost_answers += count
 
     def loses_requests(self, count: int = 1) -> None:
-        """The next writes have no effect, and nobody can tell."""
+        """Drop the next `count` writes. The caller receives the same error as for a lost response."""
         self._lost_requests += count
 
     def answers_later(self, count: int = 1) -> None:
-        """The next writes are taken (they show at once in lists) but answered only with "accepted"."""
+        """Apply the next `count` writes immediately, but respond with `Accepted` instead of the record."""
         self._later += count
 
     def breaks_pages(self, count: int = 1) -> None:
-        """The next pages are not what they should be."""
+        """Fail the next `count` page requests with an invalid-page error."""
         self._broken_pages += count
 
     def denies(self, count: int = 1) -> None:
-        """The next calls meet closed doors: credentials that nobody takes any more."""
+        """Fail the next `count` calls with an authentication error."""
         self._denied += count
 
     def refuses_list(self, kind: str, error: MedmostError | None) -> None:
-        """Every request for the list of a kind ends with this error, until it is None."""
+        """Fail every list request for `kind` with `error`. Pass None to remove the fault."""
         if error is None:
             del self._refused_lists[kind]
         else:
@@ -80,28 +80,26 @@ class Troubles:
         when: Callable[[Doc], bool] = lambda doc: True,
         times: int | None = None,
     ) -> None:
-        """Writes of a kind are refused for good, those with such a body, so many times."""
+        """Reject the writes of `kind` whose document matches `when`, at most `times` times if it is set."""
         self._rules.append(Rule(kind, said, reason, when, times))
 
     def takes_everything(self) -> None:
         self._rules.clear()
 
-    def meanwhile(self, call: Call, act: Callable[[], object], times: int = 1) -> None:
-        """Just before the next such call takes effect (each of the next ones),
-        this happens: for exact races.
-        """
-        self._meanwhile.append((call, act, times))
+    def meanwhile(self, call: Call, callback: Callable[[], object], times: int = 1) -> None:
+        """Run `callback` just before each of the next `times` such calls, to reproduce a race exactly."""
+        self._meanwhile.append((call, callback, times))
 
-    # ------------------------------------------------------------ inside
+    # Hooks that `MemorySystem` calls while it handles a request.
     def _enter(self, call: Call) -> None:
         self.calls[call] += 1
-        waiting, self._meanwhile = self._meanwhile, []
-        for wanted, act, times in waiting:
-            if wanted == call:
-                act()
-            left = times - (wanted == call)
-            if left:
-                self._meanwhile.append((wanted, act, left))
+        scheduled, self._meanwhile = self._meanwhile, []
+        for trigger, callback, times in scheduled:
+            if trigger == call:
+                callback()
+            remaining = times - (trigger == call)
+            if remaining:
+                self._meanwhile.append((trigger, callback, remaining))
         if self.down:
             if self._down_calls is not None:
                 self._down_calls -= 1
@@ -115,12 +113,12 @@ class Troubles:
     def _maybe_lose_request(self) -> None:
         if self._lost_requests:
             self._lost_requests -= 1
-            raise Transient("MM-SYS-LOST", "ответ не получен", "no answer")
+            raise Transient("MM-SYS-LOST", "ответ не получен", "no response")
 
     def _maybe_lose_answer(self) -> None:
         if self._lost_answers:
             self._lost_answers -= 1
-            raise Transient("MM-SYS-LOST", "ответ не получен", "no answer")
+            raise Transient("MM-SYS-LOST", "ответ не получен", "no response")
 
     def _judge(self, kind: str, doc: Doc) -> None:
         for rule in self._rules:
@@ -131,7 +129,7 @@ class Troubles:
 
 
 def refusal(said: str, reason: str) -> Refused:
-    """A refusal for good, with what the code means to the system that has it."""
+    """Return a permanent rejection, with the meaning that the built-in system files assign to its code."""
     meanings = (shipped(name).errors.meaning(400, said, reason) for name in ("emias", "gosuslugi"))
     means = next(filter(None, meanings), None)
     return Refused(

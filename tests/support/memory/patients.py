@@ -33,36 +33,34 @@ def result(patient: str, number: str, **fields: Any) -> dict[str, Any]:
     return document("result", Side.EMIAS, policy_number=patient, document_id=number, **fields)
 
 
-async def register_patients(here: Town) -> None:
+async def register_patients(env: Town) -> None:
     for number, person in _PEOPLE.items():
-        here.emias.put("policy", document("policy", Side.EMIAS, policy_number=number, **person))
-    await here.settles()
-    await here.links(*PATIENTS)
+        env.emias.put("policy", document("policy", Side.EMIAS, policy_number=number, **person))
+    await env.settles()
+    await env.links(*PATIENTS)
 
 
-def records(here: Town, side: Side, kind: str) -> list[dict[str, Any]]:
-    system = here.systems[side]
+def records(env: Town, side: Side, kind: str) -> list[dict[str, Any]]:
+    system = env.systems[side]
     return [mappings()[kind].read(side, system.doc(kind, ref)).fields for ref in system.refs(kind)]
 
 
-def visits(here: Town, side: Side) -> list[tuple[str, int, str]]:
+def visits(env: Town, side: Side) -> list[tuple[str, int, str]]:
     """Return the patient, hour and status of every visit in a system, ordered by hour."""
-    found = [
+    entries = [
         (fields["policy_number"], int(fields["starts_at"][11:13]), fields["status"])
-        for fields in records(here, side, "visit")
+        for fields in records(env, side, "visit")
     ]
-    return sorted(found, key=lambda entry: (entry[1], entry))
+    return sorted(entries, key=lambda entry: (entry[1], entry))
 
 
-def results(here: Town, side: Side) -> list[tuple[str, str]]:
-    return sorted(
-        (fields["document_id"], fields["policy_number"]) for fields in records(here, side, "result")
-    )
+def results(env: Town, side: Side) -> list[tuple[str, str]]:
+    return sorted((fields["document_id"], fields["policy_number"]) for fields in records(env, side, "result"))
 
 
-async def stops(here: Town) -> list[tuple[str, str]]:
-    return [(stop.code, stop.detail) for stop in await here.database.read(brakes.standing)]
+async def stops(env: Town) -> list[tuple[str, str]]:
+    return [(stop.code, stop.detail) for stop in await env.database.read(brakes.standing)]
 
 
-async def release_stops(here: Town) -> None:
-    await here.database.write(lambda tx: release(tx, here.context, brakes.standing(tx), "operator"))
+async def release_stops(env: Town) -> None:
+    await env.database.write(lambda tx: release(tx, env.context, brakes.standing(tx), "operator"))

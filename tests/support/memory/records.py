@@ -1,4 +1,4 @@
-"""What a system in memory keeps, and what its own people do to it: `put`, `edit`, `remove`."""
+"""The storage of an in-memory system, and the changes that its users make: `put`, `edit` and `remove`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ OWN = {
 
 
 class TickingClock:
-    """A second passes whenever somebody looks: stamps are never equal, and never depend on the machine."""
+    """A clock that advances one second on every call, so that timestamps are unique and deterministic."""
 
     def __init__(self, start: datetime = START) -> None:
         self.at = start
@@ -32,9 +32,7 @@ class TickingClock:
 
 @dataclass
 class Stored:
-    """The newest version of a record; `doc` holds no members of the system's own,
-    and is None for a tombstone.
-    """
+    """The latest version of a record. `doc` excludes server-assigned fields, and is None for a tombstone."""
 
     ref: str
     version: int
@@ -46,7 +44,7 @@ class Stored:
 
 @dataclass
 class Effect:
-    """One accepted write."""
+    """A write that the system has applied."""
 
     kind: str
     ref: str
@@ -57,7 +55,7 @@ class Effect:
 
 
 class Records:
-    """The records of one system, one dict per kind, in the order of change by `seq`."""
+    """The records of one system, by kind. `Stored.seq` defines the order of changes."""
 
     def __init__(self, side: Side, now: Callable[[], datetime] | None = None) -> None:
         self.side = side
@@ -67,28 +65,26 @@ class Records:
         self._seq = self._ids = 0
         self._mixed_up: dict[tuple[str, str], tuple[str, bool]] = {}
 
-    # ------------------------------------------------------------ what people do
+    # Actions of the system's users.
     def put(self, kind: str, doc: Doc, ref: str | None = None, at: datetime | None = None) -> str:
-        """A person enters a record, or puts another body in the place of the one at `ref`.
-
-        `at`: when it was so.
-        """
-        known = self._of(kind).get(ref) if ref else None
-        stored = self._keep(kind, ref or self._new_ref(kind), doc, known.origin if known else None)
+        """Create a record as a user, or replace the one at `ref`. `at` overrides its timestamp."""
+        existing = self._of(kind).get(ref) if ref else None
+        stored = self._keep(kind, ref or self._new_ref(kind), doc, existing.origin if existing else None)
         stored.stamp = at or stored.stamp
-        self._log(kind, stored, "put" if known else "create", "person")
+        self._log(kind, stored, "put" if existing else "create", "person")
         return stored.ref
 
     def edit(self, kind: str, ref: str, **changes: Any) -> None:
-        """A person changes members at the top of a record; None takes one out."""
+        """Update top-level fields of a record as a user. A value of None removes the field."""
         doc = self.doc(kind, ref)
         for name, value in changes.items():
             doc.pop(name, None) if value is None else doc.__setitem__(name, value)
         self.put(kind, doc, ref)
 
     def mixes_up(self, kind: str, ref: str, other: str, *, keep_id: bool = True) -> None:
-        """Whoever asks for `ref` gets `other`,
-        under the id and version of the one asked for or under its own.
+        """Return the record `other` whenever `ref` is requested.
+
+        If `keep_id` is set, the response has the ID and version of the requested record.
         """
         self._mixed_up[kind, ref] = (other, keep_id)
 
@@ -96,7 +92,7 @@ class Records:
         self._mixed_up.clear()
 
     def remove(self, kind: str, ref: str) -> None:
-        """A person deletes a record: a tombstone stays."""
+        """Delete a record as a user, leaving a tombstone."""
         stored = self._keep(kind, ref, None, self._of(kind)[ref].origin)
         self._log(kind, stored, "delete", "person")
 
@@ -110,24 +106,24 @@ class Records:
         return restore
 
     def doc(self, kind: str, ref: str) -> Doc:
-        """A record's body as it is now, to look at or to change."""
+        """Return a copy of a record's current document."""
         doc = self._of(kind)[ref].doc
         assert doc is not None, f"{kind} {ref} is a tombstone"
         return copy.deepcopy(doc)
 
     def refs(self, kind: str) -> list[str]:
-        """Records that are there, oldest first."""
+        """Return the refs of the existing records, oldest first."""
         return [stored.ref for stored in self._of(kind).values() if stored.doc is not None]
 
     def seen(self, kind: str, ref: str) -> Observation:
-        """What a read would give, without being a call."""
+        """Return the result of reading a record, without counting a call or triggering faults."""
         return self._shown(kind, self._of(kind)[ref])
 
     def written(self, kind: str | None = None) -> list[Effect]:
-        """Writes that medmost has had accepted."""
-        return [one for one in self.effects if one.by == "medmost" and kind in (None, one.kind)]
+        """Return the writes by medmost that the system has applied."""
+        return [effect for effect in self.effects if effect.by == "medmost" and kind in (None, effect.kind)]
 
-    # ------------------------------------------------------------ inside
+    # Storage.
     def _of(self, kind: str) -> dict[str, Stored]:
         return self._records.setdefault(kind, {})
 
@@ -137,10 +133,10 @@ class Records:
 
     def _keep(self, kind: str, ref: str, doc: Doc | None, origin: str | None) -> Stored:
         self._seq += 1
-        known = self._of(kind).get(ref)
-        own = set(OWN[self.side].values())
-        body = None if doc is None else {k: v for k, v in copy.deepcopy(doc).items() if k not in own}
-        stored = Stored(ref, known.version + 1 if known else 1, body, origin, self.now(), self._seq)
+        previous = self._of(kind).get(ref)
+        metadata = set(OWN[self.side].values())
+        body = None if doc is None else {k: v for k, v in copy.deepcopy(doc).items() if k not in metadata}
+        stored = Stored(ref, previous.version + 1 if previous else 1, body, origin, self.now(), self._seq)
         self._of(kind)[ref] = stored
         return stored
 
@@ -151,18 +147,25 @@ class Records:
             other = self._of(kind)[ref]
             stored = replace(stored, doc=other.doc) if keep_id else other
         if stored.doc is not None:
-            moment = stored.stamp.astimezone(MOSCOW)
+            local_time = stored.stamp.astimezone(MOSCOW)
             stamp = (
-                moment.strftime("%d.%m.%Y %H:%M:%S") if self.side is Side.GOSUSLUGI else moment.isoformat()
+                local_time.strftime("%d.%m.%Y %H:%M:%S")
+                if self.side is Side.GOSUSLUGI
+                else local_time.isoformat()
             )
             doc = {names["ref"]: stored.ref, names["version"]: stored.version, names["stamp"]: stamp}
             if stored.origin:
                 doc[names["origin"]] = stored.origin
             doc |= copy.deepcopy(stored.doc)
         return Observation(
-            side=self.side, kind=kind, ref=stored.ref, version=stored.version, doc=doc, origin=stored.origin,
+            side=self.side,
+            kind=kind,
+            ref=stored.ref,
+            version=stored.version,
+            doc=doc,
+            origin=stored.origin,
             stamp=stored.stamp,
-        )  # fmt: skip
+        )
 
     def _log(
         self,

@@ -1,8 +1,7 @@
-"""Both systems in memory, with the rules that `medmost.systems.contract` promises and verbs for what people
-and networks do to them: `put`, `edit`, `remove`, `goes_down`, `loses_answers`, `refuses`, `meanwhile`.
+"""In-memory systems that implement `medmost.systems.contract`, with user actions and fault injection.
 
-Knows the wire forms only as far as the system itself writes into a record: id, version, stamp, origin. It is
-told nothing of kinds or mappings, except that Gosuslugi takes nothing but new history rows of a request.
+They interpret only the fields that a server assigns: ID, version, timestamp and origin ID. They are
+independent of kinds and mappings, except that Gosuslugi accepts only new history rows for a request.
 """
 
 from __future__ import annotations
@@ -31,14 +30,19 @@ class MemorySystem(Records, Troubles):
         self.page = page
         self.subscriptions: dict[str, tuple[str, list[str]]] = {}
         self.closed = False
-        self.allowed = 0  # calls a minute, where somebody has said so
+        self.allowed = 0  # the rate limit in calls per minute, if one was set
         self.state = Health(
-            reachable=True, breaker="closed", token_seconds=3600, certificate_days=None, calls_per_minute=0,
-            last_ok=None, skew_seconds=0.0,
-        )  # fmt: skip
+            reachable=True,
+            breaker="closed",
+            token_seconds=3600,
+            certificate_days=None,
+            calls_per_minute=0,
+            last_ok=None,
+            skew_seconds=0.0,
+        )
         self._answers: dict[str, tuple[Any, ...]] = {}
 
-    # ------------------------------------------------------------ the contract
+    # The `System` contract.
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         seq, first = int((cursor or {}).get("seq", 0)), True
         while True:
@@ -48,14 +52,17 @@ class MemorySystem(Records, Troubles):
             if self._broken_pages:
                 self._broken_pages -= 1
                 raise Transient("MM-SYS-PAGE", "страница повреждена", "the page is broken")
-            later = sorted((one for one in self._of(kind).values() if one.seq > seq), key=lambda one: one.seq)
-            part = later[: self.page]
-            if not part and not first:
+            changed = sorted(
+                (stored for stored in self._of(kind).values() if stored.seq > seq),
+                key=lambda stored: stored.seq,
+            )
+            batch = changed[: self.page]
+            if not batch and not first:
                 return
-            seq, first = (part[-1].seq if part else seq), False
-            shown = tuple(self._shown(kind, one) for one in part)
-            yield Page(shown, {"seq": seq}, len(self._of(kind)))
-            if len(later) <= self.page:
+            seq, first = (batch[-1].seq if batch else seq), False
+            observations = tuple(self._shown(kind, stored) for stored in batch)
+            yield Page(observations, {"seq": seq}, len(self._of(kind)))
+            if len(changed) <= self.page:
                 return
 
     def everything(self, kind: str) -> AsyncIterator[Page]:
@@ -69,43 +76,47 @@ class MemorySystem(Records, Troubles):
     async def write(self, write: Write) -> Observation | Accepted:
         self._enter("write")
         self._maybe_lose_request()
-        answer = self._replayed(write.key, "write", write.kind, write.ref)
-        if answer is None:
+        response = self._replayed(write.key, "write", write.kind, write.ref)
+        if response is None:
             self._judge(write.kind, write.doc)
             stored = self._create(write) if write.ref is None else self._replace(write, write.ref)
-            answer = self._shown(write.kind, stored)
-            self._answers[write.key] = ("write", write.kind, write.ref, answer)
+            response = self._shown(write.kind, stored)
+            self._answers[write.key] = ("write", write.kind, write.ref, response)
         self._maybe_lose_answer()
         if self._later:
             self._later -= 1
             return Accepted()
-        return answer
+        return response
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
         self._enter("delete")
         self._maybe_lose_request()
-        answer = self._replayed(key, "delete", kind, ref)
-        if answer is None:
+        response = self._replayed(key, "delete", kind, ref)
+        if response is None:
             self._expect(kind, ref, expected)
             stored = self._keep(kind, ref, None, self._of(kind)[ref].origin)
             self._log(kind, stored, "delete", "medmost", key)
-            answer = self._shown(kind, stored)
-            self._answers[key] = ("delete", kind, ref, answer)
+            response = self._shown(kind, stored)
+            self._answers[key] = ("delete", kind, ref, response)
         self._maybe_lose_answer()
-        return answer
+        return response
 
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:
         self._enter("find")
-        found = self._of(kind).values()
+        records = self._of(kind).values()
         if origin is not None:
-            return [self._shown(kind, one) for one in found if one.origin == origin]
+            return [self._shown(kind, stored) for stored in records if stored.origin == origin]
         assert natural is not None
-        return [self._shown(kind, one) for one in found if one.doc is not None and _holds(one.doc, natural)]
+        return [
+            self._shown(kind, stored)
+            for stored in records
+            if stored.doc is not None and _contains(stored.doc, natural)
+        ]
 
     def position_at(self, at: datetime) -> Cursor:
-        """Every list is short here."""
+        """Return the initial position, because in-memory lists are short enough to read in full."""
         return {}
 
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
@@ -115,9 +126,13 @@ class MemorySystem(Records, Troubles):
         if not isinstance(record.get(names["ref"]), str):
             return None
         return Observation(
-            side=self.side, kind=kind, ref=record[names["ref"]], version=record[names["version"]],
-            doc=record, origin=record.get(names["origin"]),
-        )  # fmt: skip
+            side=self.side,
+            kind=kind,
+            ref=record[names["ref"]],
+            version=record[names["version"]],
+            doc=record,
+            origin=record.get(names["origin"]),
+        )
 
     async def subscribe(self, url: str, secret: str, collections: list[str]) -> None:
         self._enter("subscribe")
@@ -139,22 +154,22 @@ class MemorySystem(Records, Troubles):
     async def close(self) -> None:
         self.closed = True
 
-    # ------------------------------------------------------------ inside
+    # Request handling.
     def _replayed(self, key: str, *call: Any) -> Observation | None:
-        """An accepted write is answered again word for word; its key on another call is refused."""
+        """Return the stored response for an idempotency key. Reject the key if it belongs to another call."""
         if key not in self._answers:
             return None
-        *known, answer = self._answers[key]
-        if tuple(known) != call:
+        *original_call, response = self._answers[key]
+        if tuple(original_call) != call:
             raise refusal("SIM_KEY_REUSED", "Ключ уже использован для другого запроса")
-        return answer  # type: ignore[no-any-return]  # the last one of the tuple is always the observation
+        return response  # type: ignore[no-any-return]  # the last item is always the observation
 
     def _expect(self, kind: str, ref: str, expected: int) -> None:
         stored = self._of(kind).get(ref)
         if stored is None:
             raise refusal("not_found", "Записи нет в системе")
         if stored.doc is None or stored.version != expected:
-            raise Stale("MM-SYS-STALE", "запись уже изменилась", "the record has moved on")
+            raise Stale("MM-SYS-STALE", "запись уже изменилась", "the record has changed")
 
     def _create(self, write: Write) -> Stored:
         if self._orders_only(write.kind):
@@ -176,9 +191,9 @@ class MemorySystem(Records, Troubles):
     def _orders_only(self, kind: str) -> bool:
         return self.side is Side.GOSUSLUGI and kind == "request"
 
-    def _with_new_rows(self, doc: Doc, wanted: Doc) -> Doc:
-        """The order API is an applicant's: of a write only history rows without an id are taken."""
-        for row in wanted["order"]["statuses"]:
+    def _with_new_rows(self, doc: Doc, update: Doc) -> Doc:
+        """Append the history rows that have no ID. Like the order API, ignore all other changes."""
+        for row in update["order"]["statuses"]:
             if row.get("id") is None:
                 self._ids += 1
                 doc["order"]["statuses"].append({**row, "id": 900_000 + self._ids})
@@ -186,15 +201,15 @@ class MemorySystem(Records, Troubles):
 
 
 def both_systems(page: int = 100) -> dict[Side, MemorySystem]:
-    """A Gosuslugi and an EMIAS with one clock between them."""
+    """Return an in-memory Gosuslugi and EMIAS that share a clock."""
     clock = TickingClock()
     return {side: MemorySystem(side, clock, page) for side in BOTH}
 
 
-def _holds(found: Any, wanted: Any) -> bool:
-    """Everything that is asked for is there, as deep as it is asked."""
-    if isinstance(wanted, dict):
-        return isinstance(found, dict) and all(
-            name in found and _holds(found[name], wanted[name]) for name in wanted
+def _contains(document: Any, query: Any) -> bool:
+    """Return whether `document` contains all values in `query`, comparing nested objects recursively."""
+    if isinstance(query, dict):
+        return isinstance(document, dict) and all(
+            name in document and _contains(document[name], query[name]) for name in query
         )
-    return bool(found == wanted)
+    return bool(document == query)

@@ -1,4 +1,4 @@
-"""One patient, Anna, and visits for the hour of the mapping's example."""
+"""A test patient, Anna, and visits at the time used in the mapping's example."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from support.memory.app import HandClock, Town, mappings
 ANNA = "7756410834100001"
 
 
-async def anna_arrives(here: Town) -> None:
-    """She has a policy at both systems and has linked it."""
+async def anna_arrives(env: Town) -> None:
+    """Create Anna's policy in both systems and link it."""
     policy = mappings()["policy"]
     person = {field.name: field.example for field in policy.rule.fields} | {"policy_number": ANNA}
-    here.emias.put("policy", policy.write(Side.EMIAS, person, None))
-    await here.settles()
-    await here.links(ANNA)
+    env.emias.put("policy", policy.write(Side.EMIAS, person, None))
+    await env.settles()
+    await env.links(ANNA)
 
 
 def visit(side: Side, number: str) -> dict[str, Any]:
@@ -24,8 +24,8 @@ def visit(side: Side, number: str) -> dict[str, Any]:
     return mappings()["visit"].write(side, example | {"policy_number": number, "status": "booked"}, None)
 
 
-async def pass_minutes(here: Town, clock: HandClock, side: Side, minutes: int) -> None:
+async def pass_minutes(env: Town, clock: HandClock, side: Side, minutes: int) -> None:
     for _ in range(minutes * 4):
         clock.at += 15
-        while await here.engine.deliverers[side]._run_once():
+        while await env.engine.deliverers[side]._run_once():
             pass

@@ -115,7 +115,7 @@ async def test_edit_before_read_back_is_detected(name: str) -> None:
             keep(number, row)
             return keep(number, {**row, "lastName": "Сидорова"})
 
-        clinic.keep = keep_and_edit  # type: ignore[method-assign]  # a person is quick
+        clinic.keep = keep_and_edit  # type: ignore[method-assign]  # simulate an immediate edit by a user
         edited = await changed_name(system, "Орлова")
         await system.close()
     assert (quiet.read_back, edited.read_back) == (False, True)

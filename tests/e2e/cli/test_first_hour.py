@@ -32,7 +32,8 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
         "ARGS": f"--folder {tmp_path / 'demo'} --people 60 --life 0",
         "PYTHONUNBUFFERED": "1",
     }
-    for name in ("MAKEFLAGS", "MAKEOVERRIDES"):  # they carry the ARGS of `make test`, which would win
+    # They pass on the ARGS of `make test`, which would take precedence.
+    for name in ("MAKEFLAGS", "MAKEOVERRIDES"):
         environ.pop(name, None)
     log = tmp_path / "demo.log"
     with log.open("wb") as out:

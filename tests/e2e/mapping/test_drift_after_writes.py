@@ -36,9 +36,9 @@ def shows(system: MemorySystem, change: Callable[[Doc], Any]) -> Iterator[None]:
             change(observation.doc)
         return observation
 
-    system._shown = shown  # type: ignore[method-assign]  # the release of a day
+    system._shown = shown  # type: ignore[method-assign]  # simulate a faulty release
     yield
-    system._shown = usual  # type: ignore[method-assign]  # and it is taken back
+    system._shown = usual  # type: ignore[method-assign]  # roll the release back
 
 
 def hides(field: str) -> Callable[[Doc], Any]:

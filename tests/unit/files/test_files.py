@@ -1,6 +1,4 @@
-"""A file that cannot be used is told with its owner and what helps;
-what root makes stays open to the service.
-"""
+"""Tests that file errors include the owner and a fix, and that the service can use files created by root."""
 
 from __future__ import annotations
 
@@ -25,7 +23,7 @@ as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can play two u
 
 @pytest.fixture
 def place() -> Iterator[Path]:
-    """A folder that every user may enter."""
+    """Yield a directory that every user can access."""
     folder = Path(tempfile.mkdtemp())
     folder.chmod(0o755)
     yield folder
@@ -34,7 +32,7 @@ def place() -> Iterator[Path]:
 
 @pytest.fixture
 def ordinary_user() -> Iterator[None]:
-    """The test runs as a user whom rights hold back, also where root runs the tests."""
+    """Run the test as an unprivileged user, even if pytest runs as root."""
     root = os.geteuid() == 0
     if root:
         os.seteuid(NOBODY)
@@ -44,7 +42,7 @@ def ordinary_user() -> Iterator[None]:
 
 
 def trouble(path: Path) -> Fatal:
-    """What is said of a file that cannot be written."""
+    """Return the error for a file that cannot be written."""
     try:
         path.write_text("x")
     except OSError as error:

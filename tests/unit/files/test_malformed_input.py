@@ -1,6 +1,7 @@
-"""Whatever comes in is read or refused in words: no reader fails, and nothing forged is believed.
+"""Fuzz tests for all parsers: input is parsed or rejected with a message, and forgeries are never accepted.
 
-Each run plays a sample, `make malformed` a million. MEDMOST_SEED chooses other inputs.
+A normal run uses a small sample, and `make malformed` uses a million inputs. Set MEDMOST_SEED to generate
+different inputs.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ from support.memory.app import town
 from unit.features.journal.test_journal_file import check, exported, sign
 
 EACH = int(os.environ.get("MEDMOST_MALFORMED") or (125_000 if os.environ.get("MEDMOST_FULL") else 1_500))
-"""Inputs for each reader."""
+"""The number of inputs for each parser."""
 SEED = int(os.environ.get("MEDMOST_SEED") or 1)
 MAPPINGS = load_mappings()
 ODD = (
@@ -64,7 +65,7 @@ pytestmark = pytest.mark.timeout(7200)
 
 
 def spoilt(chance: random.Random, body: bytes) -> bytes:
-    """Returns the body with one to three places changed, cut out, doubled or filled with something odd."""
+    """Return the body with one to three fragments changed, removed, duplicated or replaced by garbage."""
     made = bytearray(body)
     for _ in range(chance.randint(1, 3)):
         start = chance.randrange(len(made) + 1)
@@ -90,7 +91,7 @@ def inputs(*samples: bytes) -> Iterator[bytes]:
 
 
 async def refuses_or_reads(read: Callable[[], Awaitable[Any]], given: bytes) -> Any:
-    """Returns what was read; None where it was refused in words."""
+    """Return the parsed value, or None if the input was rejected with an error message."""
     try:
         return await read()
     except MedmostError:
@@ -99,7 +100,7 @@ async def refuses_or_reads(read: Callable[[], Awaitable[Any]], given: bytes) -> 
         raise AssertionError(f"{type(error).__name__} {error}: {given[:4000]!r}") from error
 
 
-# ---------------------------------------------------------------- webhooks
+# Webhooks.
 async def test_webhooks(tmp_path: Path) -> None:
     secret = "whsec_" + "AAAA" * 8
     policy = MAPPINGS["policy"]
@@ -113,21 +114,22 @@ async def test_webhooks(tmp_path: Path) -> None:
             at = datetime.now(UTC)
             headers = {"webhook-id": f"n-{number}", "webhook-timestamp": str(int(at.timestamp()))}
             headers["webhook-signature"] = Webhook(secret).sign(f"n-{number}", at, body.decode())
-            if given != body:  # signed for another body
+            if given != body:  # the signature belongs to a different body
                 assert await receiver.take(headers, given) == "bad_signature", given
             name = random.Random(number).choice(list(headers))
             wrong = headers | {name: spoilt(random.Random(number), headers[name].encode()).decode("latin-1")}
-            if await receiver.take(wrong, body) != "bad_signature":  # the same, spelt in another way
+            # An equivalent encoding of the same signature.
+            if await receiver.take(wrong, body) != "bad_signature":
                 assert wrong["webhook-id"] == headers["webhook-id"], wrong
                 assert int(float(wrong["webhook-timestamp"])) == int(at.timestamp()), wrong
-            if number % 20 == 0:  # signed, and nonsense all the same
+            if number % 20 == 0:  # a valid signature on an invalid body
                 text = given.decode(errors="replace")
                 headers["webhook-signature"] = Webhook(secret).sign(f"n-{number}", at, text)
                 await refuses_or_reads(lambda h=headers, t=text: receiver.take(h, t.encode()), given)  # type: ignore[misc]
 
 
 async def test_calls_of_hub_and_register(tmp_path: Path) -> None:
-    """КУ ФЭР and РЭМД get an answer to whatever they send, and book nothing by chance."""
+    """Every request from КУ ФЭР or РЭМД gets a response, and a malformed request never creates a booking."""
     methods = (
         "GetPatientInfo",
         "GetScheduleInfo",
@@ -157,7 +159,7 @@ async def test_calls_of_hub_and_register(tmp_path: Path) -> None:
         assert here.emias.refs("visit") == []
 
 
-# ---------------------------------------------------------------- pages
+# List pages.
 VALUES: tuple[Any, ...] = (
     None, True, False, -1, 0, 2**53, 1.5, 1e308, "", " ", "0", "9" * 400, "\u0000", "\u202e", "\ufeff1",
     "٣٤", "½", "0001-01-01", "9999-12-31T23:59:59+14:00", "2026-02-30", "24:00", "1e5", "1,5", "<0.5",
@@ -167,7 +169,7 @@ VALUES: tuple[Any, ...] = (
 
 
 def with_odd_value(chance: random.Random, value: Any) -> Any:
-    """Returns the document with one of its values changed, wherever it stands."""
+    """Return the document with one value replaced, at any depth."""
     if not isinstance(value, dict | list) or not value or chance.random() < 0.1:
         return chance.choice(VALUES)
     place = chance.choice(list(value) if isinstance(value, dict) else range(len(value)))
@@ -177,7 +179,7 @@ def with_odd_value(chance: random.Random, value: Any) -> Any:
 
 
 async def test_pages() -> None:
-    """What a record shows without a complaint is written back as it was read."""
+    """A record that is parsed without errors is written back unchanged."""
     forms = {side: RecordForm(side, shipped(side.value).record) for side in BOTH}
     samples = [
         (kind, side, json.dumps(mapping.write(side, {r.name: r.example for r in mapping.rule.fields}, None)))
@@ -188,7 +190,8 @@ async def test_pages() -> None:
     for number, body in enumerate(inputs(*(sample.encode() for *_, sample in samples))):
         kind, side, sample = samples[number % len(samples)]
         odd = json.dumps(with_odd_value(chance, json.loads(sample))).encode()
-        given = body if chance.random() < 0.2 else odd  # most broken bytes are no JSON, and go no further
+        # Most corrupted bodies are invalid JSON and would not reach the mapping.
+        given = body if chance.random() < 0.2 else odd
 
         async def read(
             kind: str = kind, side: Side = side, given: bytes = given
@@ -207,7 +210,7 @@ async def test_pages() -> None:
     assert 0 < whole < EACH
 
 
-# ---------------------------------------------------------------- tokens
+# Tokens.
 class Clock:
     def now(self) -> datetime:
         return datetime.now(UTC)
@@ -230,7 +233,7 @@ def certified() -> tuple[rsa.RSAPrivateKey, x509.Certificate]:
 
 
 def parts(token: bytes) -> tuple[bytes, bytes]:
-    """What was signed, and the signature: its base64 may be spelt in several ways."""
+    """Return the signed part and the decoded signature, which has several valid base64 encodings."""
     signed, _, tail = token.rpartition(b".")
     return signed, base64.urlsafe_b64decode(tail + b"==")
 
@@ -267,7 +270,7 @@ async def test_tokens() -> None:
 
 
 async def test_archives_of_certificates() -> None:
-    """Those that ЕСИА signs tokens with come so."""
+    """ЕСИА distributes its token signing certificates in an archive."""
     archive, (_, certificate) = io.BytesIO(), certified()
     with zipfile.ZipFile(archive, "w", zipfile.ZIP_DEFLATED) as files:
         files.writestr("esia.cer", certificate.public_bytes(Encoding.DER))
@@ -282,8 +285,8 @@ async def test_archives_of_certificates() -> None:
         assert await refuses_or_reads(lambda c=check, t=token: c.subject(t.decode(), ""), given) is None  # type: ignore[misc]
 
 
-# ---------------------------------------------------------------- certificates and keys
-@pytest.mark.filterwarnings("ignore::UserWarning")  # odd, and readable
+# Certificates and keys.
+@pytest.mark.filterwarnings("ignore::UserWarning")  # unusual but valid input causes warnings
 async def test_certificates(tmp_path: Path) -> None:
     _, certificate = certified()
     file = tmp_path / "file"
@@ -300,9 +303,9 @@ async def test_certificates(tmp_path: Path) -> None:
             assert reader is read_certificate or found is None, "a certificate is no key"
 
 
-# ---------------------------------------------------------------- files that people bring
+# Files that users upload.
 async def test_lists_of_consents(tmp_path: Path) -> None:
-    """Whom a row would link has numbers that there can be."""
+    """Every accepted row contains valid identifiers."""
     file, today = tmp_path / "list.csv", date(2026, 12, 1)
     text = "oid;policy_number;consent;birth_date\n1000300010;7756410834123459;согласие № 5;15.03.1985\n"
     for given in inputs(text.encode(), text.encode("cp1251"), text.replace(";", ",").encode("utf-16")):
@@ -323,7 +326,7 @@ async def test_lists_of_consents(tmp_path: Path) -> None:
 
 
 async def test_dictionaries(tmp_path: Path) -> None:
-    """A file is read whole or not at all."""
+    """A file is either parsed completely or rejected."""
     posts = answers("1.2.643.5.1.13.13.11.1002")
     table = "CODE,NAME\n1,Стационарно\n2,Амбулаторно\n".encode()
     samples = {"one.json": json.dumps(posts).encode(), "1.2.643.5.1.13.13.99.2.322_3.1.csv": table}
@@ -340,7 +343,7 @@ async def test_dictionaries(tmp_path: Path) -> None:
 
 
 async def test_exported_journals(tmp_path: Path) -> None:
-    """No check of a file takes an entry for right that is not in the journal."""
+    """Verification never accepts an entry that is not in the journal."""
     state, file = tmp_path / "state.db", tmp_path / "given.txt"
     upgrade.upgrade(state)
     with closing(sqlite3.connect(state)) as tx:
@@ -350,7 +353,7 @@ async def test_exported_journals(tmp_path: Path) -> None:
         whole = exported(tx, tmp_path).read_bytes()
 
     def entries(text: bytes) -> set[bytes]:
-        """Returns the entries themselves, without their hashes."""
+        """Return the entries without their hashes."""
         return {line[65:] for line in text.split(b"\n") if not line.startswith(b"checkpoint ")}
 
     assert check(tmp_path / "journal.txt").broken == []

@@ -1,4 +1,4 @@
-"""Folders for what tells of patients do not outlive the work that needed them."""
+"""Tests that temporary directories with patient data are deleted when their process no longer needs them."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_what_a_killed_process_left_is_deleted(tmp_path: Path, monkeypatch: pyte
         folder = Path(process.stdout.readline().decode().strip())
         (folder / "state.db").write_text("a copy")
         os.utime(folder, (0, 0))
-        new = tmp_path / f"{DIRECTORY_PREFIX}new"  # whoever made it is about to lock it
+        new = tmp_path / f"{DIRECTORY_PREFIX}new"  # its creator has not locked it yet
         new.mkdir()
         delete_abandoned_directories()
         assert folder.exists(), "its process is at work"

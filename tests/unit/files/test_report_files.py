@@ -1,4 +1,4 @@
-"""Workbooks keep what a spreadsheet would change or run."""
+"""Tests that workbooks preserve values that a spreadsheet would convert or evaluate as formulas."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tables as people bring them: whatever has saved them, their cells and line numbers are the same."""
+"""Tests that uploaded tables have the same cells and line numbers in every file format."""
 
 from __future__ import annotations
 
@@ -177,7 +177,7 @@ def test_a_workbook_is_read_with_its_numbers_and_dates(tmp_path: Path) -> None:
         sheet.write_number(3, 1, 1000001)
         sheet.write_string(3, 2, "7756410834123459")
         sheet.write_string(3, 3, "на бумаге")
-        sheet.write_datetime(3, 4, datetime(1980, 5, 12), day)  # noqa: DTZ001  # a spreadsheet knows no zones
+        sheet.write_datetime(3, 4, datetime(1980, 5, 12), day)  # noqa: DTZ001  # cells have no zone
         sheet.write_number(4, 1, 1000002)
         sheet.write_number(4, 2, 7756410834123450)
         sheet.write_boolean(4, 3, False)

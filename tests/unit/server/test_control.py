@@ -1,4 +1,4 @@
-"""Commands that the running process is asked for when it ends."""
+"""Tests for commands that are in progress when the server shuts down."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ async def test_command_under_way_is_answered(tmp_path: Path) -> None:
 
 
 async def test_long_command_ends_with_the_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nothing of it goes on behind the back of a state that is closed; who asked is told to repeat it."""
+    """The operation is canceled before the database closes, and the client gets an error so it can retry."""
     monkeypatch.setattr(control_socket, "LAST_SECONDS", 0.05)
     begun, ended = asyncio.Event(), asyncio.Event()
 

@@ -1,4 +1,4 @@
-"""Logs say what happened and never to whom."""
+"""Tests that logs record events without personal data."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ HARMLESS = [
 
 @pytest.fixture(autouse=True)
 def _own_logging():
-    """Gives the process its logging back."""
+    """Restore the logging configuration after the test."""
     root, ours = logging.getLogger(), logging.getLogger("medmost")
     before = root.handlers[:], root.level, ours.level
     yield

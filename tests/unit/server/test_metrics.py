@@ -1,4 +1,4 @@
-"""Metrics count everything and name nobody."""
+"""Tests that metrics count all events and contain no personal data."""
 
 from __future__ import annotations
 

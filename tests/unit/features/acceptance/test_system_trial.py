@@ -1,6 +1,4 @@
-"""The trial of a system names exactly the promise that the system does not keep,
-and leaves no test record behind.
-"""
+"""Tests that the acceptance trial reports exactly the violated guarantee and leaves no test records."""
 
 from __future__ import annotations
 
@@ -26,7 +24,7 @@ def now() -> datetime:
 
 
 class NoConditions(MemorySystem):
-    """Takes every write, whatever version it is based on."""
+    """A system that accepts every write, regardless of the expected version."""
 
     async def write(self, write: Write) -> Any:
         if write.ref is not None:
@@ -35,7 +33,7 @@ class NoConditions(MemorySystem):
 
 
 class MakesTwins(MemorySystem):
-    """Makes another record each time the same create comes."""
+    """A system that creates a duplicate whenever a create request is repeated."""
 
     async def write(self, write: Write) -> Any:
         if write.ref is None:
@@ -44,7 +42,7 @@ class MakesTwins(MemorySystem):
 
 
 class IgnoresTheMark(MemorySystem):
-    """Answers every search by mark with all that it has."""
+    """A system that returns all records for every search by origin ID."""
 
     async def find(self, kind: str, *, origin: str | None = None, natural: Any = None) -> list[Observation]:
         if origin is not None:
@@ -58,7 +56,7 @@ class DeletesInAnyCase(MemorySystem):
 
 
 class RepeatsItsFirstPage(MemorySystem):
-    """Looks at no page number: whoever asks for the next page gets the first one."""
+    """A system that ignores the page number and always returns the first page."""
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         async for page in super().changes(kind, cursor):
@@ -67,7 +65,7 @@ class RepeatsItsFirstPage(MemorySystem):
 
 
 class HidesTheRest(MemorySystem):
-    """Gives a page of a list and says nothing of the next."""
+    """A system that returns the first page without indicating that more pages exist."""
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         async for page in super().changes(kind, cursor):
@@ -76,7 +74,7 @@ class HidesTheRest(MemorySystem):
 
 
 class LosesSightOfDeletes(MemorySystem):
-    """Fails to answer who asks for a deleted record."""
+    """A system that returns an error when a deleted record is requested."""
 
     async def read(self, kind: str, ref: str) -> Observation | None:
         if ref not in self.refs(kind):
@@ -123,7 +121,7 @@ async def test_the_broken_promise_is_named(make: Callable[..., MemorySystem], br
     ],
 )
 async def test_a_list_that_does_not_go_on_is_named(make: Callable[..., MemorySystem], broken: str) -> None:
-    """It would pass with pages that hold all that there is: so the trial asks for three records each."""
+    """The trial requests three records per page, because a single large page would hide the defect."""
     system, in_small_pages = MemorySystem(Side.EMIAS, now), make(Side.EMIAS, now, FEW)
     in_small_pages._records = system._records
     for number in range(FEW + 1):

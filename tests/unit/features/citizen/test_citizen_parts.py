@@ -1,6 +1,4 @@
-"""The small parts of the citizen's page: visits that end, tries that are counted,
-people as ЕСИА tells of them.
-"""
+"""Tests for the components of the citizen's page: session expiry, attempt limits and ЕСИА personal data."""
 
 from __future__ import annotations
 
@@ -156,7 +154,7 @@ def test_only_whom_emias_knows_is_confirmed() -> None:
     assert matches(SHOWN | {"birth_date": "1985-03-16"}, holder).answer != "same"
     # number and birth date alone are not enough
     assert matches(SHOWN | {"snils": None}, holder).answer != "same"
-    # the number it has become
+    # the current number of the renumbered policy
     assert matches(SHOWN | {"policy_number": "7756410834129999"}, holder).answer == "same"
 
 

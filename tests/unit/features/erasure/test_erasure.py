@@ -1,6 +1,4 @@
-"""A person who was erased is found nowhere:
-not in the state, and not in a copy of it opened with every key left.
-"""
+"""Tests that an erased patient's data cannot be decrypted with any remaining key, even in backups."""
 
 from __future__ import annotations
 
@@ -45,7 +43,7 @@ NAMES = {ANNA: "Журавушкина", BORIS: "Чайкин"}
 SNILS = {ANNA: "11223344595", BORIS: "08765430300"}
 
 
-# ---------------------------------------------------------------- the tree of keys
+# The key hierarchy.
 @given(st.lists(st.binary(min_size=16, max_size=16), min_size=2, max_size=6, unique=True))
 def test_a_key_goes_alone(names: list[bytes]) -> None:
     whole = PatientKeys.fresh()
@@ -61,7 +59,7 @@ def test_a_key_goes_alone(names: list[bytes]) -> None:
 
 def test_the_file_keeps_nothing_of_a_destroyed_key(tmp_path: Path) -> None:
     file = PatientKeyFile.create(tmp_path / "people")
-    (tmp_path / "linked").hardlink_to(tmp_path / "people")  # what lay on the disk before
+    (tmp_path / "linked").hardlink_to(tmp_path / "people")  # a link to the previous contents of the file
     anna, boris = b"anna" * 4, b"boris" * 4
     file.destroy([key_path_of(anna, 0)])
     again = PatientKeyFile.read(tmp_path / "people")
@@ -75,7 +73,7 @@ def test_the_file_keeps_nothing_of_a_destroyed_key(tmp_path: Path) -> None:
             PatientKeyFile.read(tmp_path / "people")
 
 
-# ---------------------------------------------------------------- a whole state
+# Erasure from a complete database.
 def policy(side: Side, number: str, **changes: Any) -> dict[str, Any]:
     own = {"policy_number": number, "last_name": NAMES[number], "snils": SNILS[number]}
     fields = {rule.name: rule.example for rule in mappings()["policy"].rule.fields} | own | changes
@@ -93,7 +91,7 @@ def result(number: str) -> dict[str, Any]:
 
 
 def app_of(here: Town, folder: Path) -> Any:
-    """What the operation asks of an app."""
+    """Return the parts of an `App` that the erasure operation uses."""
     config = SimpleNamespace(
         environment=SimpleNamespace(name="test"),
         legal=SimpleNamespace(operator=OPERATOR),
@@ -103,7 +101,7 @@ def app_of(here: Town, folder: Path) -> Any:
 
 
 async def change_keys(here: Town) -> float:
-    """Changes all data keys; says when."""
+    """Rotate all data keys and return the time of the rotation."""
     cipher, by = here.context.cipher, RotationAuthor("officer", "main", here.context.clock.now())
     await here.database.write(
         lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.outside], by)
@@ -116,14 +114,14 @@ async def change_keys(here: Town) -> float:
 
 
 def renumber(here: Town) -> str:
-    """EMIAS gives Anna's policy another number. Returns the policy's ref."""
+    """Change the number of Anna's policy in EMIAS and return the policy's ref."""
     (ref,) = [one for one in here.emias.refs("policy") if NAMES[ANNA] in str(here.emias.doc("policy", one))]
     here.emias.edit("policy", ref, **policy(Side.EMIAS, ANNA, policy_number=RENUMBERED))
     return ref
 
 
 async def settle_down(here: Town) -> None:
-    """Both are linked; of each there are a policy, a result and a conflict."""
+    """Link both patients and create a policy, a result and a conflict for each."""
     for number in (ANNA, BORIS):
         refs = {side: here.systems[side].put("policy", policy(side, number)) for side in BOTH}
         await here.settles()
@@ -137,7 +135,7 @@ async def settle_down(here: Town) -> None:
     await here.settles()
 
     def propose(tx: Any) -> None:
-        """Many records at once, for a reason that names one of the two."""
+        """Propose a bulk action whose reason contains one patient's name."""
         ids = [row[0] for row in tx.execute("SELECT id FROM pair WHERE kind = 'result'")]
         how = {"reason": f"Так просит {NAMES[ANNA]}"}
         one = Bulk(
@@ -156,7 +154,7 @@ async def erase(here: Town, act: Path) -> dict[str, Any]:
 
 
 def shown(path: Path, people: Path, master: bytes = MASTER) -> set[str]:
-    """Whom a copy of the state shows to somebody who has these keys."""
+    """Return the patient names that these keys can decrypt in a copy of the database."""
     text = path.read_bytes() + opened_bodies(path, people, master)
     spelt = {
         number: (name.encode(), ascii(name)[1:-1].encode(), number.encode()) for number, name in NAMES.items()
@@ -172,7 +170,7 @@ def restore(folder: Path, copy: str) -> None:
 
 
 KEPT = {"journal_pair", "booking", "comparison"}
-"""Tables that keep what happened to the records of an erased person, and nothing of what they said."""
+"""Tables that retain the history of an erased patient's records, but none of their contents."""
 
 
 def pairs_of(tx: Any, cipher: Cipher, number: str) -> list[int]:
@@ -181,14 +179,14 @@ def pairs_of(tx: Any, cipher: Cipher, number: str) -> list[int]:
 
 
 def tables_with(tx: Any, pairs: list[int]) -> set[str]:
-    """Returns the tables that have a row of one of these pairs, whatever tables there will be."""
+    """Return the tables that have a row for any of these pairs, including tables added in the future."""
     assert pairs
     named = [table.name for table in metadata.sorted_tables if "pair" in table.columns]
     return {
         name
         for name in named
         for pair in pairs
-        if tx.execute(f"SELECT 1 FROM {name} WHERE pair = ?", (pair,)).fetchone()  # noqa: S608  # our names
+        if tx.execute(f"SELECT 1 FROM {name} WHERE pair = ?", (pair,)).fetchone()  # noqa: S608  # schema names
     }
 
 
@@ -209,10 +207,11 @@ async def test_an_erased_person_is_found_nowhere(tmp_path: Path) -> None:
         assert await here.database.read(lambda tx: journal.verify(tx, here.context.cipher)) == []
         assert len(await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))) == 1
         (here.systems[Side.EMIAS]).edit("result", here.emias.refs("result")[1], conclusion="новое")
-        await here.settles()  # Boris is served as before
+        await here.settles()  # Boris's records are still synchronized
         assert "новое" in str([here.gosuslugi.doc("result", ref) for ref in here.gosuslugi.refs("result")])
     people = tmp_path / "medmost.people"
-    assert shown(copy, tmp_path / "former.people") == set(NAMES.values())  # the search finds whom it should
+    # The search works with the previous keys.
+    assert shown(copy, tmp_path / "former.people") == set(NAMES.values())
     assert shown(copy, people) == {NAMES[BORIS]}
     assert shown(tmp_path / "state.db", people) == {NAMES[BORIS]}
     text = act.read_text()
@@ -225,7 +224,7 @@ async def test_an_erased_person_is_found_nowhere(tmp_path: Path) -> None:
 
 
 async def test_copies_from_before_bring_nobody_back(tmp_path: Path) -> None:
-    """Neither a copy of the state nor one of the patients' keys."""
+    """Restoring a backup of the database or of the key file does not restore an erased patient."""
     async with town(tmp_path, people=True) as here:
         await settle_down(here)
         await here.database.backup(tmp_path / "copy.db")
@@ -258,7 +257,7 @@ async def test_a_person_may_come_back(tmp_path: Path) -> None:
             await erase(here, tmp_path / "act.txt")
         assert refused.value.code == "MM-ERASE-NOBODY"
         await here.links(ANNA)
-        await here.settles()  # nothing has changed at the systems since
+        await here.settles()  # the systems have not changed since the erasure
         assert (await here.states("result"))["level"] == 2
     assert shown(tmp_path / "state.db", tmp_path / "medmost.people") == set(NAMES.values())
     assert shown(tmp_path / "copy.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
@@ -289,7 +288,7 @@ async def test_relinking_reads_only_the_records_of_that_patient(tmp_path: Path, 
 async def test_medmost_does_not_collect_an_erased_person_again(
     tmp_path: Path, place: str, request: pytest.FixtureRequest
 ) -> None:
-    """Whatever the systems show: changes, new records, a new policy number. An audit misses nothing."""
+    """Updates, new records and a new policy number are all ignored, and an audit reports no findings."""
     people, url = "keys" in place, request.getfixturevalue("fresh_postgresql")() if "server" in place else ""
 
     async def database() -> Database | None:
@@ -316,7 +315,7 @@ async def test_medmost_does_not_collect_an_erased_person_again(
         assert report.findings == []
         systems = here.systems
     async with town(tmp_path, people=people, systems=systems, database=await database()) as here:
-        await change_keys(here)  # it is known under new keys and after a restart, too
+        await change_keys(here)  # the erasure also survives a key rotation and a restart
         here.emias.edit("policy", ref)
         await here.settles()
         assert await here.states("policy") == before[0]
@@ -327,7 +326,7 @@ async def test_medmost_does_not_collect_an_erased_person_again(
 
 
 async def test_copies_from_before_the_patients_keys_are_named(tmp_path: Path) -> None:
-    """A state of a former release gets them; a change of the key brings every body under them."""
+    """An older database gets patient keys, and a key rotation re-encrypts all bodies with them."""
     async with town(tmp_path) as here:
         await settle_down(here)
         await here.database.backup(tmp_path / "old.db")
@@ -354,7 +353,7 @@ async def test_copies_from_before_the_patients_keys_are_named(tmp_path: Path) ->
 async def test_the_search_at_the_end_of_each_flow_finds_a_body_without_its_patients_key(
     tmp_path: Path,
 ) -> None:
-    """What every copy of the state shows of somebody who is erased, opened with every key that is left."""
+    """The check decrypts each copy of the database with every remaining key and reports the erased data."""
     anna = {"policy_number": ANNA, "snils": SNILS[ANNA]}
     (tmp_path / "medmost.key").write_text(base64.b64encode(MASTER).decode())
     async with town(tmp_path, people=True) as here:

@@ -1,4 +1,4 @@
-"""A link rests on a consent: what people write where there is none is never taken for one."""
+"""Tests that a link requires consent, and that placeholders for a missing consent are rejected."""
 
 from __future__ import annotations
 

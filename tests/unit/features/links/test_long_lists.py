@@ -1,4 +1,4 @@
-"""A list of consents that is too long for one command goes in parts, and its summary is that of the whole."""
+"""Tests that a long consent list is imported in batches, with one summary for the entire list."""
 
 from __future__ import annotations
 

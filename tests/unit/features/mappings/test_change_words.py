@@ -1,4 +1,4 @@
-"""Changes of a mapping as people read them."""
+"""Tests for the human-readable descriptions of mapping changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The mapping pages say what the files say, in both languages, and are not out of date."""
+"""Tests that the mapping reference pages match the mapping files in both languages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Records that swap places, are entered again or are taken back (rule: swaps-make-way)."""
+"""Tests for records that are swapped, reentered or reverted (rule: swaps-make-way)."""
 
 from __future__ import annotations
 

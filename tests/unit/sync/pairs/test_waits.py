@@ -1,4 +1,4 @@
-"""What a delivery waits for and for how long: referenced records, and a failing system."""
+"""Tests for deliveries that wait for a referenced record or a failing system, and for their timeouts."""
 
 from __future__ import annotations
 

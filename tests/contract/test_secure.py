@@ -30,8 +30,7 @@ async def goodbyes() -> AsyncIterator[None]:
     A rejected client closes its connection without waiting for the TLS shutdown to finish.
     """
     yield
-    # Type: ignore[attr-defined]  # there is no public API for this.
-    sockets = asyncio.get_running_loop()._selector.get_map()
+    sockets = asyncio.get_running_loop()._selector.get_map()  # type: ignore[attr-defined]  # no public API
     async with asyncio.timeout(60):
         while len(sockets) > 1:  # the event loop has one of its own
             await asyncio.sleep(0.01)

@@ -78,12 +78,12 @@ async def test_concurrent_requests_for_one_slot_book_one_patient(tmp_path: Path)
         assert await statuses(here) == ["BOOKED"]
 
 
-@pytest.mark.parametrize("lost", ["answers", "requests"])
+@pytest.mark.parametrize("lost", ["response", "request"])
 async def test_unconfirmed_booking_leaves_no_active_visit(tmp_path: Path, lost: str) -> None:
     clock = HandClock()
     async with booking_town(tmp_path, clock) as (here, hub):
         await hub.knows(ANNA)
-        getattr(here.emias, f"loses_{lost}")(1)
+        {"response": here.emias.loses_answers, "request": here.emias.loses_requests}[lost](1)
         assert (await hub.book((await hub.free_times())[0])).code == "ERROR_TRY_LATER"
         await pass_minutes(here, clock, E, 5)
         assert await statuses(here) == (["REJECTED"] if lost == "answers" else [])

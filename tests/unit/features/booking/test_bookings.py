@@ -86,7 +86,7 @@ async def test_unconfirmed_booking_leaves_no_active_visit(tmp_path: Path, lost: 
         {"response": here.emias.loses_answers, "request": here.emias.loses_requests}[lost](1)
         assert (await hub.book((await hub.free_times())[0])).code == "ERROR_TRY_LATER"
         await pass_minutes(here, clock, E, 5)
-        assert await statuses(here) == (["REJECTED"] if lost == "answers" else [])
+        assert await statuses(here) == (["REJECTED"] if lost == "response" else [])
 
 
 async def test_slow_emias_does_not_delay_the_response_past_the_deadline(tmp_path: Path) -> None:

@@ -157,7 +157,7 @@ async def office(
     systems: dict[Side, MemorySystem] | None = None,
     **settings: Any,
 ) -> AsyncIterator[Office]:
-    """Start a console server and yield an `Office` for it.
+    """Start a console server and yield its environment.
 
     Args:
         people: The number of citizens to generate in both systems, including conflicts and invalid records.

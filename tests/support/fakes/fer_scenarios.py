@@ -1,10 +1,11 @@
-"""Random days of booking: whatever fails, "yes" means booked, "no" leaves nothing,
-and an hour has one patient.
+"""Randomized booking scenarios with faults.
 
-`make booking ARGS="--days 500 --seed N"` plays as many days as one likes. The hub calls, repeats its calls,
-hangs up and cancels; EMIAS is slow, loses requests and answers, or is away; processes die in the middle of a
-call. Polling and delivering go on beside it. `--workers 300` plays 300 seconds with two real processes over
-PostgreSQL instead, which are killed again and again (`support/e2e/hub_workers.py`).
+In the end, every confirmed booking must exist, no rejected booking may exist, and no slot may have two
+patients. The hub books, retries, disconnects and cancels. EMIAS is slow, loses requests and responses, or is
+unavailable. Processes crash during requests, while polling and delivery continue in the background.
+
+To run more scenarios, use `make booking ARGS="--days 500 --seed N"`. With `--workers 300`, it instead runs
+two real workers on PostgreSQL for 300 seconds and kills them repeatedly (`support/e2e/hub_workers.py`).
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from support.e2e import hub_workers
 from support.fakes.fer_hub import E, G, HubCalls, Said, booking_town, record
 from support.memory.app import HandClock, Town
 
-PEOPLE = [f"775641083420{number:04d}" for number in range(6)]
+PATIENTS = [f"775641083420{number:04d}" for number in range(6)]
 HOURS, WITHIN = 24, 2.0
 ROUNDS = (100, 30, 30, 30, 30, 30)
 """Concurrent calls per round. Later rounds run only if the machine was too busy to confirm a booking."""
@@ -39,9 +40,9 @@ OpenDatabases = Callable[[], AsyncIterator[Database]]
 
 @dataclass
 class Day:
-    """What happened, and what is wrong with its end."""
+    """The events of a scenario and the invariant violations at its end."""
 
-    # patient and time -> what the hub heard last
+    # The last outcome that the hub received, by patient and slot.
     told: dict[tuple[str, str], str] = field(default_factory=dict)
     bookings: dict[tuple[str, str], str] = field(default_factory=dict)
     story: list[str] = field(default_factory=list)
@@ -53,83 +54,81 @@ class Day:
 async def medmosts(
     clock: HandClock, open_databases: Callable[[], AsyncIterator[Database]] | None
 ) -> AsyncIterator[Any]:
-    """One medmost over a file, or one for each database, with the same systems."""
+    """Yield one medmost on SQLite, or one for each database connection. All use the same systems."""
     async with AsyncExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         if open_databases is None:
             yield [await stack.enter_async_context(booking_town(folder, clock, within=WITHIN, hours=HOURS))]
             return
-        found: list[tuple[Town, HubCalls]] = []
+        instances: list[tuple[Town, HubCalls]] = []
         async for database in open_databases():
-            systems = found[0][0].systems if found else None
-            more = {"database": database, "writer": database.writer}
-            found.append(
+            systems = instances[0][0].systems if instances else None
+            options = {"database": database, "writer": database.writer}
+            instances.append(
                 await stack.enter_async_context(
-                    booking_town(folder, clock, systems, 4 * WITHIN, HOURS, **more)
+                    booking_town(folder, clock, systems, 4 * WITHIN, HOURS, **options)
                 )
             )
-        yield found
+        yield instances
 
 
 async def play(seed: int, open_databases: OpenDatabases | None = None) -> Day:
-    """Plays one day. `open_databases`: the state of several medmosts, opened once for each."""
-    rnd, clock, day = random.Random(seed), HandClock(), Day()
-    async with medmosts(clock, open_databases) as offices:
-        here: Town = offices[0][0]
-        for number, person in enumerate(PEOPLE):
+    """Run one scenario. `open_databases` yields a connection to a shared database for each medmost."""
+    rng, clock, day = random.Random(seed), HandClock(), Day()
+    async with medmosts(clock, open_databases) as instances:
+        env: Town = instances[0][0]
+        for number, person in enumerate(PATIENTS):
             name = "Ан" + "абвгде"[number]
-            here.emias.put("policy", record("policy", policy_number=person, snils=None, last_name=name))
-        await here.settles()
-        emias = _Emias(here, rnd)
+            env.emias.put("policy", record("policy", policy_number=person, snils=None, last_name=name))
+        await env.settles()
+        emias = _Emias(env, rng)
         stop = asyncio.Event()
-        beside = [asyncio.create_task(_goes_on(office, rnd, stop)) for office, _ in offices]
-        for number, person in enumerate(PEOPLE):
-            for _, hub in offices:
+        background = [asyncio.create_task(_run_engine(instance, rng, stop)) for instance, _ in instances]
+        for number, person in enumerate(PATIENTS):
+            for _, hub in instances:
                 await hub.knows(person, session=person, Last_Name="Ан" + "абвгде"[number])
-        times = await offices[0][1].free_times(session=PEOPLE[0])
+        slots = await instances[0][1].free_times(session=PATIENTS[0])
         busy: set[tuple[str, str]] = set()
         for calls in ROUNDS:
-            await asyncio.gather(*(_citizen(day, offices, emias, rnd, times, busy) for _ in range(calls)))
+            await asyncio.gather(*(_citizen(day, instances, emias, rng, slots, busy) for _ in range(calls)))
             if day.bookings:
                 break
-            for _, hub in offices:  # every call timed out, which shows nothing about confirmed bookings
+            for _, hub in instances:  # every call timed out, which shows nothing about confirmed bookings
                 await hub.door.close()
                 hub.door._timeout_seconds *= 2
             emias.system.comes_back()
-        for _, hub in offices:
+        for _, hub in instances:
             await hub.close()
         stop.set()
-        await asyncio.gather(*beside)
+        await asyncio.gather(*background)
         emias.works_again()
         clock.at += 60
-        for _, hub in offices:
+        for _, hub in instances:
             await hub.bookings.sweep()
-        await _quiet(clock, [office for office, _ in offices])
-        _judge(day, [office for office, _ in offices], times)
-        day.wrong += [
-            f"states {states}" for states in [await here.states("visit")] if set(states) - {"level"}
-        ]
+        await _run_idle(clock, [instance for instance, _ in instances])
+        _check_invariants(day, [instance for instance, _ in instances], slots)
+        day.wrong += [f"states {states}" for states in [await env.states("visit")] if set(states) - {"level"}]
     return day
 
 
 class _Emias:
-    """EMIAS with a random day: one patient an hour, slow calls, lost ones, and times when it is away."""
+    """A fault injector for EMIAS, which adds delays, losses and outages and rejects occupied slots."""
 
-    def __init__(self, here: Town, rnd: random.Random) -> None:
-        self.system, self._rnd, self._write = here.emias, rnd, here.emias.write
+    def __init__(self, env: Town, rng: random.Random) -> None:
+        self.system, self._rnd, self._write = env.emias, rng, env.emias.write
         self.system.refuses("visit", "SIM_SLOT_TAKEN", "Это время уже занято", self._taken)
         self.system.write = self._slowly  # type: ignore[method-assign]
 
     def _taken(self, doc: dict[str, Any]) -> bool:
-        there = [self.system.doc("visit", ref) for ref in self.system.refs("visit")]
-        hours = {one["startTime"] for one in there if one["status"] in LIVE}
-        return "id" not in doc and doc["status"] == "BOOKED" and doc["startTime"] in hours
+        visits = [self.system.doc("visit", ref) for ref in self.system.refs("visit")]
+        occupied = {visit["startTime"] for visit in visits if visit["status"] in LIVE}
+        return "id" not in doc and doc["status"] == "BOOKED" and doc["startTime"] in occupied
 
     async def _slowly(self, write: Any) -> Any:
         await asyncio.sleep(self._rnd.choice([0, 0, 0, 0.002, 0.02, 0.06, 2.2]))
-        answer = await self._write(write)
+        response = await self._write(write)
         await asyncio.sleep(self._rnd.choice([0, 0, 0.002, 0.03]))
-        return answer
+        return response
 
     def stumbles(self) -> None:
         if self._rnd.random() < 0.1:
@@ -145,145 +144,152 @@ class _Emias:
 
 
 async def _citizen(
-    day: Day, offices: Any, emias: _Emias, rnd: random.Random, times: list[str], busy: set[Any]
+    day: Day, instances: Any, emias: _Emias, rng: random.Random, slots: list[str], busy: set[Any]
 ) -> None:
-    """Books a time, now and then twice at once, and perhaps cancels it."""
-    who, slot = rnd.choice(PEOPLE), rnd.choice(times)
-    await asyncio.sleep(rnd.random() * 0.5)
-    if (who, slot) in busy:
+    """Book a slot, sometimes with two concurrent requests, and sometimes cancel it."""
+    patient, slot = rng.choice(PATIENTS), rng.choice(slots)
+    await asyncio.sleep(rng.random() * 0.5)
+    if (patient, slot) in busy:
         return
-    busy.add((who, slot))
+    busy.add((patient, slot))
     try:
         emias.stumbles()
-        calls = [_books(day, rnd.choice(offices)[1], rnd, who, slot) for _ in range(rnd.choice([1, 1, 1, 2]))]
-        heard = await asyncio.gather(*calls)
-        day.story.append(f"{who[-1]} {slot[-6:]} books: {heard}")
-        if booked := [booking for word, booking in heard if word == "yes"]:
-            day.told[who, slot], day.bookings[who, slot] = "yes", booked[0]
-        elif day.told.get((who, slot), "no") in ("no", "cancelled"):  # else a former booking may stand
-            day.told[who, slot] = "nothing" if ("nothing", "") in heard else "no"
-        if day.told[who, slot] == "yes" and rnd.random() < 0.4:
+        calls = [
+            _book(day, rng.choice(instances)[1], rng, patient, slot) for _ in range(rng.choice([1, 1, 1, 2]))
+        ]
+        outcomes = await asyncio.gather(*calls)
+        day.story.append(f"{patient[-1]} {slot[-6:]} books: {outcomes}")
+        if booked := [booking for outcome, booking in outcomes if outcome == "yes"]:
+            day.told[patient, slot], day.bookings[patient, slot] = "yes", booked[0]
+        # Otherwise, a previous booking may remain.
+        elif day.told.get((patient, slot), "no") in ("no", "cancelled"):
+            day.told[patient, slot] = "nothing" if ("nothing", "") in outcomes else "no"
+        if day.told[patient, slot] == "yes" and rng.random() < 0.4:
             emias.stumbles()
-            call = asyncio.create_task(rnd.choice(offices)[1].cancel(day.bookings[who, slot], session=who))
-            answer = await _ended(call)
-            day.story.append(f"{who[-1]} {slot[-6:]} cancels: {answer and answer.code}")
-            word = "cancelled" if answer and answer.code == "SUCCESS" else "not cancelled"
-            day.told[who, slot] = word if answer else "nothing"
+            call = asyncio.create_task(
+                rng.choice(instances)[1].cancel(day.bookings[patient, slot], session=patient)
+            )
+            response = await _wait_for_response(call)
+            day.story.append(f"{patient[-1]} {slot[-6:]} cancels: {response and response.code}")
+            outcome = "cancelled" if response and response.code == "SUCCESS" else "not cancelled"
+            day.told[patient, slot] = outcome if response else "nothing"
     finally:
-        busy.discard((who, slot))
+        busy.discard((patient, slot))
 
 
-async def _books(day: Day, hub: HubCalls, rnd: random.Random, who: str, slot: str) -> tuple[str, str]:
-    """Makes a call, which may hang up or meet a process that dies.
+async def _book(day: Day, hub: HubCalls, rng: random.Random, patient: str, slot: str) -> tuple[str, str]:
+    """Send a booking request, during which the hub may disconnect or the process may crash.
 
-    Returns what it heard, "nothing" where its process died, and the number of the booking.
+    Return the outcome ("yes", "no", or "nothing" after a crash) and the booking ID or error code.
     """
-    gone, patience = asyncio.Event(), rnd.choice([None] * 8 + [0.0, 0.005, 0.03])
-    call = asyncio.create_task(hub.book(slot, session=who, gone=gone))
-    if rnd.random() < 0.004:
-        await asyncio.sleep(rnd.random() * 0.05)
+    disconnected, timeout_seconds = asyncio.Event(), rng.choice([None] * 8 + [0.0, 0.005, 0.03])
+    call = asyncio.create_task(hub.book(slot, session=patient, gone=disconnected))
+    if rng.random() < 0.004:
+        await asyncio.sleep(rng.random() * 0.05)
         if not call.done():
             day.killed += 1
             _kill(hub, call)
-    if patience is not None:
-        await asyncio.wait({call}, timeout=patience)
+    if timeout_seconds is not None:
+        await asyncio.wait({call}, timeout=timeout_seconds)
         if not call.done():
-            gone.set()
-    answer = await _ended(call)
-    if answer is None:
+            disconnected.set()
+    response = await _wait_for_response(call)
+    if response is None:
         return "nothing", ""
-    return ("yes", answer.booking) if answer.code == "SUCCESS" else ("no", answer.code)
+    return ("yes", response.booking) if response.code == "SUCCESS" else ("no", response.code)
 
 
-async def _ended(call: asyncio.Task[Said]) -> Said | None:
-    """Returns what a call has heard; None where its process died."""
+async def _wait_for_response(call: asyncio.Task[Said]) -> Said | None:
+    """Wait for a request and return its response, or None if the process crashed."""
     await asyncio.wait({call})
     return None if call.cancelled() else call.result()
 
 
 def _kill(hub: HubCalls, call: asyncio.Task[Said]) -> None:
-    """The process dies: all that it was doing for its calls ends anywhere,
-    and what it had committed stays.
-    """
+    """Simulate a crash by canceling all request tasks. Committed transactions are preserved."""
     for task in (call, *hub.door._tasks, *hub.bookings._tasks):
         task.cancel()
 
 
-async def _goes_on(here: Town, rnd: random.Random, stop: asyncio.Event) -> None:
-    """Polls and delivers as ever."""
+async def _run_engine(env: Town, rng: random.Random, stop: asyncio.Event) -> None:
+    """Poll and deliver in the background until `stop` is set."""
     while not stop.is_set():
         for side in (E, G):
-            await here.engine.deliverers[side]._commit_and_dispatch()
-        if rnd.random() < 0.2:
-            await here.engine.poll_once(["visit", "slot"])
+            await env.engine.deliverers[side]._commit_and_dispatch()
+        if rng.random() < 0.2:
+            await env.engine.poll_once(["visit", "slot"])
         await asyncio.sleep(0.003)
 
 
-async def _quiet(clock: HandClock, towns: list[Town]) -> None:
-    """Some hours in which nobody does anything."""
+async def _run_idle(clock: HandClock, envs: list[Town]) -> None:
+    """Advance the clock by about half an hour without user activity, running all deliveries."""
     for _ in range(4):
-        for here in towns:
-            await here.engine.poll_once(["visit", "slot"])
+        for env in envs:
+            await env.engine.poll_once(["visit", "slot"])
         for _ in range(12):
             clock.at += 40
-            for here in towns:
+            for env in envs:
                 for side in (E, G):
-                    while await here.engine.deliverers[side]._run_once():
+                    while await env.engine.deliverers[side]._run_once():
                         continue
 
 
-def _judge(day: Day, towns: list[Town], times: list[str]) -> None:
-    """Compares what was told with what is there. Any of the medmosts may have told the hub of an end."""
-    here, told_back = towns[0], [one for town in towns for one in _told_back(town)]
-    there = Counter[tuple[str, int]]()
-    for ref in here.emias.refs("visit"):
-        doc = here.emias.doc("visit", ref)
+def _check_invariants(day: Day, envs: list[Town], slots: list[str]) -> None:
+    """Compare the reported outcomes with EMIAS. Any instance may have notified the hub of a cancellation."""
+    env, notifications = envs[0], [entry for instance in envs for entry in _notifications(instance)]
+    bookings = Counter[tuple[str, int]]()
+    for ref in env.emias.refs("visit"):
+        doc = env.emias.doc("visit", ref)
         if doc["status"] == "BOOKED":
-            there[doc["policyNumber"], int(datetime.fromisoformat(doc["startTime"]).timestamp())] += 1
-    for (who, slot), told in day.told.items():
-        booked = there[who, int(slot.rpartition(".")[2])]
-        if told == "not cancelled":  # it stands, or the hub was told of its end
-            ended = any(one[0] == day.bookings[who, slot] and one[1] == "cancelled" for one in told_back)
+            bookings[doc["policyNumber"], int(datetime.fromisoformat(doc["startTime"]).timestamp())] += 1
+    for (patient, slot), outcome in day.told.items():
+        booked = bookings[patient, int(slot.rpartition(".")[2])]
+        if outcome == "not cancelled":  # either the visit exists, or the hub was notified of its cancellation
+            ended = any(
+                entry[0] == day.bookings[patient, slot] and entry[1] == "cancelled" for entry in notifications
+            )
             if booked == ended:
-                day.wrong.append(f"{who[-1]} {slot[-6:]} not cancelled: booked {booked}, ended {ended}")
-        elif booked > 1 or (told != "nothing" and booked != (told == "yes")):
-            day.wrong.append(f"{who[-1]} {slot[-6:]} told {told}: booked {booked}")
-    for slot in times:
-        patients = sum(number for (_, at), number in there.items() if at == int(slot.rpartition(".")[2]))
+                day.wrong.append(f"{patient[-1]} {slot[-6:]} not cancelled: booked {booked}, ended {ended}")
+        elif booked > 1 or (outcome != "nothing" and booked != (outcome == "yes")):
+            day.wrong.append(f"{patient[-1]} {slot[-6:]} reported as {outcome}: booked {booked}")
+    for slot in slots:
+        patients = sum(number for (_, at), number in bookings.items() if at == int(slot.rpartition(".")[2]))
         if patients > 1:
             day.wrong.append(f"{slot[-6:]} has {patients} patients")
 
 
-def _told_back(here: Town) -> list[tuple[str, str, str]]:
-    channel: Any = here.engine.systems[G]
+def _notifications(env: Town) -> list[tuple[str, str, str]]:
+    channel: Any = env.engine.systems[G]
     return list(channel._channels["visit"]._hub.told)
 
 
 def main() -> int:
-    asked = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    asked.add_argument("--days", type=int, default=100)
-    asked.add_argument("--seed", type=int, default=0, help="of the first day")
-    asked.add_argument("--story", action="store_true", help="tell what happened on a wrong day")
-    asked.add_argument("--workers", type=float, metavar="SECONDS", help="two processes over PostgreSQL")
-    options = asked.parse_args()
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--days", type=int, default=100)
+    parser.add_argument("--seed", type=int, default=0, help="the seed of the first scenario")
+    parser.add_argument("--story", action="store_true", help="print the events of a failed scenario")
+    parser.add_argument("--workers", type=float, metavar="SECONDS", help="two processes over PostgreSQL")
+    options = parser.parse_args()
     if options.workers:
         return hub_workers.main(options.workers, options.seed, tell=options.story)
-    structlog.configure(processors=[_silent])
-    told, wrong, killed = Counter[str](), 0, 0
+    structlog.configure(processors=[_drop_log_event])
+    outcomes, failed, killed = Counter[str](), 0, 0
     for seed in range(options.seed, options.seed + options.days):
         day = asyncio.run(play(seed))
-        told.update(day.told.values())
+        outcomes.update(day.told.values())
         killed += day.killed
         if day.wrong:
-            wrong += 1
+            failed += 1
             sys.stdout.write(
                 "\n".join([f"seed {seed}:", *day.wrong, *(day.story if options.story else [])]) + "\n"
             )
-    sys.stdout.write(f"{options.days} days, {wrong} wrong; {dict(told)}, {killed} killed\n")
-    return 1 if wrong else 0
+    sys.stdout.write(f"{options.days} days, {failed} failed; {dict(outcomes)}, {killed} killed\n")
+    return 1 if failed else 0
 
 
-def _silent(*_: Any) -> Any:
+def _drop_log_event(*_: Any) -> Any:
     raise structlog.DropEvent
 
 

@@ -39,7 +39,7 @@ def citizen_pages(env: Town, operator: str = "Стенд", **changes: Any) -> Li
 
 
 def session_of(env: Town, number: str, oid: str = "", *, verified: bool = True, **changes: Any) -> Visit:
-    """Return a session of the person on a policy in EMIAS. The account defaults to that of `Town.links`."""
+    """Return a session for the holder of an EMIAS policy. The default account is that of `Town.links`."""
     policies = (
         mappings()["policy"].read(Side.EMIAS, env.emias.doc("policy", ref))
         for ref in env.emias.refs("policy")

@@ -87,8 +87,39 @@ async def _check_depth(request: WebRequest) -> None:
             )
 
 
+def _provide_ports(request: WebRequest) -> ConsolePorts:
+    return ports_for(optional_user(request), request.app.state.ports)
+
+
+async def _before_request(request: WebRequest) -> None:
+    """Check the origin, and refresh the data for the banners and the menu before a page is rendered."""
+    await check_origin(request)
+    await _check_depth(request)
+    handler, state = request.route_handler, request.app.state
+    if optional_user(request) and not handler.include_in_schema and not handler.opt.get("by_itself"):
+        state.conditions = await state.ports.conditions()
+
+
 def make_console(ports: ConsolePorts) -> Litestar:
-    """Create the application. Each route declares its required permission in `opt` (see `web.guards`)."""
+    """Create the application. Everything that is specific to an installation is in its `state`."""
+    application = build_application(tuple(ports.soap))
+    application.state = State(
+        {
+            "ports": ports,
+            "gate": ports.gate,
+            "proxies": TrustedProxies(ports.trusted_proxies),
+            "conditions": Conditions(),
+            "titles": ports.titles,
+            "kinds": ports.kinds,
+            "openid": ports.provider is not None,
+            "has_passkeys": ports.gate.passkeys.possible,
+        }
+    )
+    return application
+
+
+def build_application(soap_paths: tuple[str, ...]) -> Litestar:
+    """Register the routes. Each route declares its required permission in `opt` (see `web.guards`)."""
     static = create_static_files_router(
         path="/static",
         directories=[STATIC],
@@ -98,41 +129,18 @@ def make_console(ports: ConsolePorts) -> Litestar:
     )
     handlers: list[ControllerRouterHandler] = [
         static,
-        citizen.router(ports),
+        citizen.router(),
         *routes.ROUTES,
         *_ROUTES,
-        *(route for path, endpoint in ports.soap.items() for route in soap_routes(path, endpoint)),
+        *(route for path in soap_paths for route in soap_routes(path)),
     ]
-
-    def provide_ports(request: WebRequest) -> ConsolePorts:
-        return ports_for(optional_user(request), ports)
-
-    async def before_request(request: WebRequest) -> None:
-        """Check the origin, and refresh the data for the banners and the menu before a page is rendered."""
-        await check_origin(request)
-        await _check_depth(request)
-        handler = request.route_handler
-        if optional_user(request) and not handler.include_in_schema and not handler.opt.get("by_itself"):
-            request.app.state.conditions = await ports.conditions()
-
     return Litestar(
         handlers,
-        dependencies={"ports": Provide(provide_ports, sync_to_thread=False)},
+        dependencies={"ports": Provide(_provide_ports, sync_to_thread=False)},
         guards=[guard],
-        before_request=before_request,
+        before_request=_before_request,
         request_max_body_size=MAX_REQUEST_BYTES,
         before_send=[_add_response_headers],
-        state=State(
-            {
-                "gate": ports.gate,
-                "proxies": TrustedProxies(ports.trusted_proxies),
-                "conditions": Conditions(),
-                "titles": ports.titles,
-                "kinds": ports.kinds,
-                "openid": ports.provider is not None,
-                "has_passkeys": ports.gate.passkeys.possible,
-            }
-        ),
         exception_handlers={
             HTTPException: on_http,
             MedmostError: on_medmost,

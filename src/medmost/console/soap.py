@@ -12,11 +12,15 @@ from medmost.domain.limits import MAX_MESSAGE_BYTES
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from medmost.web.guards import client_address
 from medmost.web.params import OPEN
-from medmost.web.ports import SoapHandler
+from medmost.web.ports import ConsolePorts
 
 
-def soap_routes(path: str, door: SoapHandler) -> list[HTTPRouteHandler]:
+def soap_routes(path: str) -> list[HTTPRouteHandler]:
     """Return the route handlers for one SOAP endpoint: POST for calls, and GET for its WSDL (`?wsdl`)."""
+
+    async def handle(request: Request[Any, Any, Any], call: IncomingCall) -> SoapResponse:
+        ports: ConsolePorts = request.app.state.ports
+        return await ports.soap[path](call)
 
     @get(path, opt=OPEN, include_in_schema=False)
     async def wsdl(request: Request[Any, Any, Any]) -> Response[bytes]:
@@ -24,7 +28,9 @@ def soap_routes(path: str, door: SoapHandler) -> list[HTTPRouteHandler]:
         if request.app.state.gate.secure:  # the reverse proxy has terminated TLS
             url = url.replace("http://", "https://", 1)
         return _to_http(
-            await door(IncomingCall({}, b"", client_address(request), asyncio.Event(), wsdl_for=url))
+            await handle(
+                request, IncomingCall({}, b"", client_address(request), asyncio.Event(), wsdl_for=url)
+            )
         )
 
     @post(path, opt=OPEN, request_max_body_size=MAX_MESSAGE_BYTES, status_code=200, include_in_schema=False)
@@ -33,7 +39,9 @@ def soap_routes(path: str, door: SoapHandler) -> list[HTTPRouteHandler]:
         body, disconnected = await request.body(), asyncio.Event()
         watcher = asyncio.create_task(_watch_for_disconnect(request, disconnected))
         try:
-            response = await door(IncomingCall(headers, body, client_address(request), disconnected))
+            response = await handle(
+                request, IncomingCall(headers, body, client_address(request), disconnected)
+            )
         finally:
             watcher.cancel()
         return _to_http(response)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from enum import EnumType
+from functools import cache
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, NamedTuple, TypeVar, Union, get_args, get_origin
 
@@ -56,7 +57,10 @@ def is_valid_value(value: Any, kind: Any) -> bool:
 
 def fields_of(kind: Any, _: Path = ()) -> dict[str, FieldInfo]:
     """Return the fields of a struct, keyed by the names used in files."""
-    return {field.encode_name: field for field in msgspec.structs.fields(kind)}
+    return {field.encode_name: field for field in _struct_fields(kind)}
+
+
+_struct_fields = cache(msgspec.structs.fields)  # msgspec evaluates the annotations on every call
 
 
 def find_violations(

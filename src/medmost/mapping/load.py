@@ -13,6 +13,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
 from medmost.files.yaml_source import YamlSource
+from medmost.mapping import crosswalk
 from medmost.mapping.checks.run import KindChecker, family
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.crosswalk import Crosswalk, load_crosswalks, with_codes
@@ -77,14 +78,28 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
         tables = load_crosswalks(folders.own)
     except Fatal as error:
         return {}, [*errors, error]
+    # A built-in file compiles to the same mapping unless the systems or the crosswalk tables differ.
+    reusable = (
+        folders.kept is None
+        and not folders.own_places
+        and all(table.file.parent == crosswalk.OURS for table in tables.values())
+    )
     for name in names:
         try:
+            if reusable and files[name].parent == OURS:
+                loaded[name] = _load_builtin(files[name])
+                continue
             others = tuple(path for path in below.get(name, ()) if path != files[name])
             loaded[name] = _load(files[name], names, tables, others, folders)
         except Fatal as error:
             errors.append(error)
     errors += family((mapping.rule, located) for mapping, located in loaded.values())
     return _parents_first({name: mapping for name, (mapping, _) in loaded.items()}), errors
+
+
+@cache
+def _load_builtin(path: Path) -> tuple[KindMapping, YamlSource]:
+    return _load(path, list(BUILTIN_KINDS), load_crosswalks(), ())
 
 
 def _duplicate_file_error(path: Path) -> Fatal:

@@ -255,22 +255,20 @@ HANDLERS: Final[list[ControllerRouterHandler]] = [
 ]  # fmt: skip
 
 
-def router(ports: ConsolePorts) -> Router:
+def router() -> Router:
     """Return the router for `/link`, which renders errors as citizen pages."""
-
-    def told(request: CitizenRequest, error: MedmostError) -> Response[Any]:
-        return _error_page(request, ports, error)
 
     return Router(
         "/",
         route_handlers=HANDLERS,
-        exception_handlers={MedmostError: told},
+        exception_handlers={MedmostError: _error_page},
         opt={"right": Right.OPEN, "form": True},
     )
 
 
-def _error_page(request: CitizenRequest, ports: ConsolePorts, error: MedmostError) -> Response[Any]:
+def _error_page(request: CitizenRequest, error: MedmostError) -> Response[Any]:
     """Render a rejection or an outage as a page, without revealing which personal detail did not match."""
+    ports: ConsolePorts = request.app.state.ports
     linking = ports.linking
     visit = linking.visit(_cookie(request, linking)) if linking is not None else None
     lang = _lang(request, visit)

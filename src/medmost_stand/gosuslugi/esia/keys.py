@@ -41,7 +41,10 @@ class TokenKeys:
         self._pems: dict[str, str] = dict(_generate_rsa_pair()) if raw is None else orjson.loads(raw)
         if raw is None:
             self._save()
-        key = serialization.load_pem_private_key(self._pems["rsa_key"].encode(), None)
+        # The simulator generated this key itself, and validating it would slow down every start.
+        key = serialization.load_pem_private_key(
+            self._pems["rsa_key"].encode(), None, unsafe_skip_rsa_key_validation=True
+        )
         if not isinstance(key, rsa.RSAPrivateKey):
             raise ValueError("the stored token signing key is not an RSA key")
         self._rsa = key

@@ -8,16 +8,17 @@ import pty
 import pwd
 import re
 import struct
-import sys
 import termios
-from asyncio import create_subprocess_exec, to_thread
+from asyncio import to_thread
 from collections.abc import AsyncIterator
+from tempfile import TemporaryFile
 
 import orjson
 import pytest
 import pytest_asyncio
 
 from medmost.terminal import control_client
+from support.e2e import prefork
 from support.e2e.acting import policies_at_both, settled
 from support.e2e.processes import Systems, ask, command, link_everyone, medmost, stand
 
@@ -52,18 +53,9 @@ async def run_in_terminal(systems: Systems, lang: str, arguments: str, width: in
     fcntl.ioctl(follower, termios.TIOCSWINSZ, struct.pack("HHHH", 40, width, 0, 0))
     environ = {**os.environ, **systems.environ, "MEDMOST_CONFIG": str(systems.folder), "TERM": "xterm"}
     environ.pop("COLUMNS", None)
-    process = await create_subprocess_exec(
-        sys.executable,
-        "-m",
-        "medmost.cli.main",
-        "--lang",
-        lang,
-        *arguments.split(" "),
-        stdin=follower,
-        stdout=follower,
-        stderr=-3,
-        env=environ,
-    )
+    words = ["--lang", lang, *arguments.split(" ")]
+    with TemporaryFile() as errors:
+        process = await prefork.start("medmost.cli.main", words, environ, follower, errors.fileno(), follower)
     os.close(follower)
     output = await to_thread(_read_all, leader)
     assert await process.wait() in (0, 1), f"{arguments}: {output}"

@@ -1,12 +1,13 @@
-"""Tests that pages stay fast on a large database, and that the overview scans no large table."""
+"""Tests that pages do little work on a large database, and that the overview scans no large table."""
 
 from __future__ import annotations
 
+import itertools
 import sqlite3
-import time
 from collections.abc import AsyncIterator
 from contextlib import closing
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -14,13 +15,14 @@ from medmost.domain.record import Pair, Side, SideState
 from medmost.store.records import conflicts, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from support.console.server import Client, Office, office
+from support.console.server import Office, office
 
-PAIRS, CONFLICTS = 100_000, 5_000
-ROUNDS = 41
-MAX_P95_SECONDS = 0.1  # on an idle machine
+PAIRS, CONFLICTS = 20_000, 500
+MAX_INSTRUCTIONS = 2 * PAIRS
+"""The limit for one page. A scan executes at least three SQLite instructions for each row."""
+INSTRUCTIONS_PER_CALL = 10
 PAGES = (
-    "/", "/conflicts", "/conflicts?kind=policy", "/conflicts/1", "/waiting", "/dead", "/pairs/99000",
+    "/", "/conflicts", "/conflicts?kind=policy", "/conflicts/1", "/waiting", "/dead", "/pairs/19000",
     "/search",
     "/stages", "/brakes", "/drift", "/mappings", "/systems", "/schedule", "/notices", "/bulk", "/entries",
     "/runs", "/help", "/entries/corrections",
@@ -150,27 +152,21 @@ async def test_tallies_match_row_counts(here: Office) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.timeout(900)
-async def test_every_page_is_fast_with_many_pairs(here: Office) -> None:
+async def test_no_page_does_work_for_every_pair(here: Office) -> None:
+    """Count SQLite's instructions. Unlike time, the count does not depend on the machine."""
     await here.town.database.write(lambda tx: add_pairs(tx, here, PAIRS, CONFLICTS))
-    latencies = {}
+    counter = itertools.count()
+
+    def count_instructions(tx: Any) -> None:
+        tx.set_progress_handler(lambda: next(counter) < 0, INSTRUCTIONS_PER_CALL)
+
+    await here.town.database.read(count_instructions)
+    await here.town.database.write(count_instructions)
+    instructions = {}
     async with here.browser("senior") as client:
         for path in PAGES:
-            latencies[path] = await p95(client, path)
-            print(f"{path:28} p95 {latencies[path] * 1000:6.1f} ms")  # noqa: T201  # report the measurement
-    assert {path: seconds for path, seconds in latencies.items() if seconds > MAX_P95_SECONDS} == {}
-
-
-async def p95(client: Client, path: str) -> float:
-    """Return the 95th percentile of CPU seconds per request, for the client and server together.
-
-    CPU time approximates the latency on an idle machine.
-    """
-    durations = []
-    await client.ask("GET", path)  # the first request compiles the template
-    for _ in range(ROUNDS):
-        started = time.process_time()
-        status, _ = await client.ask("GET", path)
-        durations.append(time.process_time() - started)
-        assert status == 200, path
-    return sorted(durations)[ROUNDS * 95 // 100]
+            before = next(counter)
+            assert (await client.ask("GET", path))[0] == 200, path
+            instructions[path] = (next(counter) - before - 1) * INSTRUCTIONS_PER_CALL
+    assert instructions["/conflicts"] > 0
+    assert {path: count for path, count in instructions.items() if count > MAX_INSTRUCTIONS} == {}

@@ -19,7 +19,7 @@ from medmost.config import load_config
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.store.records import pairs
-from support.e2e import prefork as warm
+from support.e2e import prefork
 from support.e2e.acting import analysis, at_other, ok, settled, vaccination, webhooks_arrive
 from support.e2e.processes import (
     SYSTEMS,
@@ -231,7 +231,7 @@ async def test_import_links_valid_rows_and_reports_rejected_rows(linking: Linkin
     log = file.with_suffix(".log")
     with log.open("wb") as both:
         words = ("link", "import", str(file))
-        process = await warm.start("medmost.cli.main", words, environ, both.fileno(), both.fileno())
+        process = await prefork.start("medmost.cli.main", words, environ, both.fileno(), both.fileno())
         await process.wait()
     assert log.read_text().count("16 цифр") == 1, "each rejection must appear once in combined output"
 

@@ -33,10 +33,13 @@ from medmost.server.http import serve
 from medmost.server.run import console_ports
 from medmost.store.history.throughput import Throughput
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
+from support.console.shared_routes import share_routes
 from support.console.users import add_people, csrf, sign_in
 from support.memory.app import MASTER, Town, town
 from support.memory.systems import MemorySystem
 from support.ports import free_port
+
+share_routes()
 
 CONFIG = Config(
     state=State(key=MASTER),

@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryFile
 
+from support.e2e import prefork
 from support.paths import ROOT
 
 
@@ -29,7 +30,8 @@ async def run_shell(
         process = await asyncio.create_subprocess_exec(
             *("bash", "-euc", script),
             cwd=folder,
-            env=environ,
+            env=environ | {"PATH": f"{prefork.launchers()}:{environ['PATH']}"},
+            pass_fds=[prefork.server().fileno()],
             stdin=asyncio.subprocess.DEVNULL,
             stdout=output,
             stderr=output,

@@ -1,198 +1,114 @@
-"""Programs of ours that start a second sooner: forked from a process that has read their modules already.
+"""Start medmost and the simulator quickly, by forking a server that has already loaded them.
 
-Each is a process of its own, with its own number, environment, session and end, and can be killed like any
-other; only reading the modules and the shipped mappings is done once for a whole test session. What is told
-about starting by name stays with the tests that start `medmost` and `medmost-stand` as files.
+Each program is a real process with its own ID, environment and session, and can be killed like any other.
+The tests of startup itself run the installed `medmost` and `medmost-stand` executables instead.
 
     program = await start("medmost.cli.main", ["run"], environ, log, log)
     await program.wait()
+
+The server is `prefork_server.py`. Shell scripts reach it through the executables in `launchers()`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import atexit
-import gc
-import importlib
 import os
-import pkgutil
-import selectors
+import shlex
+import shutil
 import signal
 import socket
 import subprocess
 import sys
-import threading
+import tempfile
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-import orjson
+from support.e2e.prefork_client import request_fork
+from support.paths import ROOT
 
-PACKAGES = ("medmost", "medmost_stand")
-READ_LATE = ("pydantic.type_adapter", "pydantic.functional_validators")
-"""What typer reads with its first command."""
-LONGEST = 1 << 17
-"""Bytes of a request: arguments and environment."""
+EXECUTABLES = {"medmost": "medmost.cli.start", "medmost-stand": "medmost_stand.main"}
 
 
-# ---------------------------------------------------------------- at the side of the tests
 class Program:
-    """What was started; answers as `asyncio.subprocess.Process` does, for what tests ask of it."""
+    """A forked process, with the part of the `asyncio.subprocess.Process` interface that tests use."""
 
-    def __init__(self, pid: int, told: socket.socket) -> None:
+    def __init__(self, pid: int, replies: socket.socket) -> None:
         self.pid = pid
         self.returncode: int | None = None
-        self._told, self._ended = told, asyncio.Event()
+        self._replies, self._exited = replies, asyncio.Event()
         self._loop = asyncio.get_running_loop()
-        self._loop.add_reader(told, self._hear)
+        self._loop.add_reader(replies, self._read_exit_code)
 
-    def _hear(self) -> None:
-        """Its exit code, as `subprocess` has it: minus the signal's number where one ended it."""
-        self._loop.remove_reader(self._told)
-        with self._told:
-            self.returncode = int(self._told.recv(16) or -signal.SIGKILL)
-        self._ended.set()
+    def _read_exit_code(self) -> None:
+        """Store the exit code. As in `subprocess`, it is negative if a signal terminated the process."""
+        self._loop.remove_reader(self._replies)
+        with self._replies:
+            self.returncode = int(self._replies.recv(16) or -signal.SIGKILL)
+        self._exited.set()
 
     async def wait(self) -> int:
-        await self._ended.wait()
+        await self._exited.wait()
         assert self.returncode is not None
         return self.returncode
 
     def send_signal(self, number: int) -> None:
         if self.returncode is None:
-            os.kill(self.pid, number)
+            with suppress(ProcessLookupError):  # it has exited, but its exit code has not been read yet
+                os.kill(self.pid, number)
+
+    def terminate(self) -> None:
+        self.send_signal(signal.SIGTERM)
 
     def kill(self) -> None:
         self.send_signal(signal.SIGKILL)
 
 
 @cache
-def _parent() -> socket.socket:
-    """Starts the process that forks; it ends with this one, which alone holds the other end."""
-    here, there = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    with there:
-        process = subprocess.Popen([sys.executable, __file__], stdin=there, start_new_session=True)
+def server() -> socket.socket:
+    """Start the server and return the socket for requests. The server exits when that socket is closed."""
+    requests, server_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    with server_end:
+        command = [sys.executable, "-m", "support.e2e.prefork_server"]
+        process = subprocess.Popen(command, stdin=server_end, cwd=ROOT / "tests", start_new_session=True)
 
-    def end() -> None:
-        here.close()
+    def stop() -> None:
+        requests.shutdown(socket.SHUT_RDWR)  # shell scripts may have inherited the descriptor
+        requests.close()
         process.wait()
 
-    atexit.register(end)
-    return here
+    atexit.register(stop)
+    return requests
 
 
 async def start(
-    module: str, arguments: Sequence[str], environ: Mapping[str, str], output: int, errors: int
+    module: str,
+    arguments: Sequence[str],
+    environ: Mapping[str, str],
+    output: int,
+    errors: int,
+    stdin: int | None = None,
 ) -> Program:
-    """Runs `python -m MODULE ARGUMENTS` in the folder where the test stands.
+    """Run `python -m MODULE ARGUMENTS` in the current directory, with the given file descriptors."""
+    with open(os.devnull, "rb") as null:  # noqa: PTH123  # opening it does not block
+        streams = [null.fileno() if stdin is None else stdin, output, errors]
+        replies = request_fork(server(), module, list(arguments), dict(environ), streams)
+    return Program(int(await asyncio.to_thread(replies.recv, 16)), replies)
 
-    `output` and `errors` are open files' numbers.
+
+@cache
+def launchers() -> Path:
+    """Return a directory for `PATH` whose `medmost` and `medmost-stand` start through the server.
+
+    The shell that runs them must inherit the descriptor of `server()`.
     """
-    here, there = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    with there:
-        request = {
-            "module": module,
-            "arguments": list(arguments),
-            "environ": dict(environ),
-            "folder": str(Path.cwd()),
-        }
-        asked = orjson.dumps(request)
-        socket.send_fds(_parent(), [asked], [output, errors, there.fileno()])
-    pid = int(await asyncio.to_thread(here.recv, 16))
-    return Program(pid, here)
-
-
-# ---------------------------------------------------------------- the process that forks
-def _read_modules() -> None:
-    for name in PACKAGES:
-        for found in pkgutil.walk_packages(importlib.import_module(name).__path__, f"{name}."):
-            if not found.name.endswith("__main__") and ".migrations." not in found.name:
-                importlib.import_module(found.name)
-    for name in READ_LATE:
-        importlib.import_module(name)
-    sys.modules["medmost.mapping"].load_mappings()
-    gc.collect()
-    gc.freeze()
-
-
-def _serve(control: socket.socket) -> tuple[dict[str, object], list[int]] | None:
-    """Forks for each request and tells of each end.
-
-    Returns in a child with what it is to be; here with the session.
-    """
-    children: dict[int, tuple[int, socket.socket]] = {}
-    with selectors.DefaultSelector() as waiting:
-        waiting.register(control, selectors.EVENT_READ)
-        while True:
-            for key, _ in waiting.select():
-                if key.fileobj is not control:
-                    pid, told = children.pop(key.fd)
-                    waiting.unregister(key.fd)
-                    os.close(key.fd)
-                    with told:
-                        _tell(told, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
-                    continue
-                asked, files, _, _ = socket.recv_fds(control, LONGEST, 3)
-                if not asked:
-                    return None
-                told = socket.socket(fileno=files.pop())
-                pid = os.fork()
-                if pid == 0:
-                    for number in children:
-                        os.close(number)
-                    control.close()
-                    told.close()
-                    return orjson.loads(asked), files
-                for number in files:
-                    os.close(number)
-                ended = os.pidfd_open(pid)
-                children[ended] = (pid, told)
-                waiting.register(ended, selectors.EVENT_READ)
-                _tell(told, pid)
-
-
-def _tell(told: socket.socket, number: int) -> None:
-    try:
-        told.send(str(number).encode())
-    except BrokenPipeError:  # the test that asked has ended before its program
-        return
-
-
-def _become(
-    module: str, arguments: list[str], environ: dict[str, str], folder: str, files: list[int]
-) -> None:
-    os.setsid()
-    os.chdir(folder)
-    for number, place in zip([os.open(os.devnull, os.O_RDONLY), *files], range(3), strict=True):
-        os.dup2(number, place)
-        os.close(number)
-    os.environ.clear()
-    os.environ.update(environ)
-    sys.stdout = open(1, "w", encoding="utf-8", buffering=1, closefd=False)  # noqa: SIM115 - as long as the process
-    sys.stderr = open(2, "w", encoding="utf-8", buffering=1, closefd=False)  # noqa: SIM115
-    sys.argv = [module, *arguments]
-    try:
-        sys.modules[module].main()
-    except SystemExit as ended:
-        _leave(ended.code)
-    _leave(None)
-
-
-def _leave(code: object) -> None:
-    """Ends as Python does, except that nothing is taken apart: with all these modules that takes 0.2 s."""
-    if isinstance(code, str):
-        print(code, file=sys.stderr)  # noqa: T201 - as `sys.exit` does
-    threading._shutdown()  # type: ignore[attr-defined]  # waits for threads, as the interpreter's end
-    atexit._run_exitfuncs()
-    sys.stdout.flush()
-    sys.stderr.flush()
-    os._exit(code if isinstance(code, int) else int(code is not None))
-
-
-if __name__ == "__main__":
-    sys.path.remove(str(Path(__file__).resolve().parent))  # `warm`'s own folder holds names of its own
-    _read_modules()
-    control = socket.socket(fileno=os.dup(0))
-    told = _serve(control)
-    if told is not None:
-        _become(**told[0], files=told[1])
+    folder = Path(tempfile.mkdtemp(prefix="launchers-"))
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    client = Path(__file__).with_name("prefork_client.py")
+    for name, module in EXECUTABLES.items():
+        command = shlex.join([sys.executable, "-IS", str(client), str(server().fileno()), module])
+        (folder / name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+        (folder / name).chmod(0o700)
+    return folder

@@ -32,7 +32,7 @@ import orjson
 
 from medmost.terminal import control_client
 from support.decrypted_state import left_of_erased
-from support.e2e import prefork as warm
+from support.e2e import prefork
 from support.leak_check import KnownPeople
 from support.ports import free_port
 
@@ -50,20 +50,23 @@ COLLECTIONS = (
 KINDS = ("organization", "schedule", "slot", "policy", "visit", "result", "vaccination", "request")
 START_SECONDS = 60.0
 POLL_SECONDS = 0.05
+MAX_POLL_SECONDS = 0.3
 Body = dict[str, Any]
 Found = TypeVar("Found")
 
 
 async def until(look: Callable[[], Awaitable[Found | None]], what: str, within: float = 60.0) -> Found:
     """The first true answer of `look`; AssertionError naming `what` when none came in time."""
-    deadline = time.monotonic() + within
+    started = time.monotonic()
+    deadline = started + within
     while True:
         answer = await look()
         if answer:
             return answer
         if time.monotonic() > deadline:
             raise AssertionError(f"{what}: not within {within:g} s, last seen {answer!r}")
-        await asyncio.sleep(POLL_SECONDS)
+        # Poll less often as time passes, because each call takes CPU time from the process under test.
+        await asyncio.sleep(min(max((time.monotonic() - started) / 8, POLL_SECONDS), MAX_POLL_SECONDS))
 
 
 class Patience:
@@ -92,7 +95,7 @@ class Process:
         """`alone`: started as users start it, so that its memory holds nothing that tests have loaded."""
         self.name, self.log, self._alone = name, log, alone
         self._arguments, self._environ = arguments, dict(environ)
-        self._process: warm.Program | asyncio.subprocess.Process | None = None
+        self._process: prefork.Program | asyncio.subprocess.Process | None = None
 
     @property
     def pid(self) -> int:
@@ -118,7 +121,9 @@ class Process:
                     sys.executable, "-m", module, *arguments, env=self._environ, stdout=log, stderr=log
                 )
             else:
-                self._process = await warm.start(module, arguments, self._environ, log.fileno(), log.fileno())
+                self._process = await prefork.start(
+                    module, arguments, self._environ, log.fileno(), log.fileno()
+                )
 
     async def stop(self) -> int:
         """SIGTERM, and its exit code."""
@@ -344,7 +349,7 @@ async def command(where: Systems | Path, *arguments: str, within: float = 60.0, 
     own = where.environ if isinstance(where, Systems) else {}
     whole = {**os.environ, "MEDMOST_CONFIG": str(folder), **own, **environ}
     with TemporaryFile() as out, TemporaryFile() as err:
-        process = await warm.start("medmost.cli.start", arguments, whole, out.fileno(), err.fileno())
+        process = await prefork.start("medmost.cli.start", arguments, whole, out.fileno(), err.fileno())
         try:
             code = await asyncio.wait_for(process.wait(), within)
         except TimeoutError:

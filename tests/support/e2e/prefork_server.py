@@ -1,0 +1,180 @@
+"""The process that loads medmost and the simulator once, and forks for each request (see `prefork`).
+
+It preloads only modules and caches that do not depend on a configuration. It must not start threads.
+"""
+
+from __future__ import annotations
+
+import atexit
+import gc
+import importlib
+import json
+import os
+import pkgutil
+import selectors
+import signal
+import socket
+import sys
+import threading
+from contextlib import suppress
+from typing import Any, get_args
+
+PACKAGES = ("medmost", "medmost_stand")
+LAZY_IMPORTS = (
+    "alembic.command",
+    "alembic.config",
+    "anyio._backends._asyncio",
+    "apprise",
+    "duckdb",
+    "psycopg",
+    "sqlalchemy.dialects.postgresql.psycopg",
+    "sqlalchemy.dialects.sqlite",
+    "typer._adapters",
+    "uvicorn.lifespan.on",
+    "uvicorn.protocols.http.auto",
+)
+"""Libraries that the programs import on first use."""
+MAX_REQUEST_BYTES = 1 << 17
+
+
+def _preload() -> None:
+    """Import the modules and fill the caches that every process would otherwise fill for itself."""
+    gc.disable()
+    for name in PACKAGES:
+        for found in pkgutil.walk_packages(importlib.import_module(name).__path__, f"{name}."):
+            if not found.name.endswith("__main__") and ".migrations." not in found.name:
+                importlib.import_module(found.name)
+    for name in LAZY_IMPORTS:
+        importlib.import_module(name)
+
+    from apprise.plugins import N_MGR
+    from pydantic import TypeAdapter
+
+    from medmost.config.settings import Config
+    from medmost.crypto.cipher import Cipher
+    from medmost.mapping import load_mappings
+    from medmost.systems.adapter.definition.load import shipped
+    from medmost_stand.gosuslugi.esia.keys import _generate_rsa_pair
+    from medmost_stand.openssl import has_gost
+    from support.console.shared_routes import copy_application, share_routes
+
+    N_MGR.load_modules()
+    TypeAdapter(int)  # searches for pydantic plugins
+    load_mappings()
+    _cache_fields(Config)
+    shipped("gosuslugi")
+    shipped("emias")
+    Cipher(bytes(32))  # initializes OpenSSL
+    _generate_rsa_pair()
+    has_gost()
+    share_routes()
+    copy_application(())
+    copy_application(("/fer/ErWebService",))
+    gc.collect()
+    gc.freeze()
+    gc.enable()
+
+
+def _cache_fields(annotation: Any) -> None:
+    """Evaluate the annotations of all structs that are nested in a type."""
+    from medmost.files.validation import fields_of
+
+    is_struct = hasattr(annotation, "__struct_fields__") and isinstance(annotation, type)
+    nested = [field.type for field in fields_of(annotation).values()] if is_struct else get_args(annotation)
+    for member in nested:
+        _cache_fields(member)
+
+
+def _serve(requests: socket.socket) -> tuple[dict[str, Any], list[int]] | None:
+    """Fork for each request, and report the ID and the exit code of each child to its client.
+
+    A child is killed if its client disconnects.
+
+    Returns:
+        In a child, the request and its standard streams. In the server, None after the last request.
+    """
+    children: dict[int, tuple[int, socket.socket]] = {}  # by process file descriptor
+    with selectors.DefaultSelector() as selector:
+        selector.register(requests, selectors.EVENT_READ)
+        while True:
+            key, _ = selector.select()[0]  # handling one event can invalidate the others
+            if key.fd in children:
+                pid, replies = children.pop(key.fd)
+                selector.unregister(key.fd)
+                os.close(key.fd)
+                with suppress(KeyError):
+                    selector.unregister(replies)
+                with replies:
+                    _reply(replies, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+            elif key.fileobj is not requests:
+                selector.unregister(key.fileobj)
+                os.kill(key.data, signal.SIGKILL)
+            else:
+                request, streams, _, _ = socket.recv_fds(requests, MAX_REQUEST_BYTES, 4)
+                if not request:
+                    for pid, _ in children.values():
+                        os.kill(pid, signal.SIGKILL)
+                    return None
+                replies = socket.socket(fileno=streams.pop())
+                pid = os.fork()
+                if pid == 0:
+                    for descriptor, (_, other_replies) in children.items():
+                        os.close(descriptor)
+                        other_replies.close()
+                    requests.close()
+                    replies.close()
+                    return json.loads(request), streams
+                for descriptor in streams:
+                    os.close(descriptor)
+                process = os.pidfd_open(pid)
+                children[process] = (pid, replies)
+                selector.register(process, selectors.EVENT_READ)
+                selector.register(replies, selectors.EVENT_READ, pid)
+                _reply(replies, pid)
+
+
+def _reply(replies: socket.socket, number: int) -> None:
+    with suppress(ConnectionError):  # the client has exited before its program
+        replies.send(str(number).encode())
+
+
+def _run(module: str, arguments: list[str], environ: dict[str, str], folder: str, streams: list[int]) -> None:
+    """Turn this child into the requested program."""
+    os.setsid()
+    os.chdir(folder)
+    for target, descriptor in enumerate(streams):
+        os.dup2(descriptor, target)
+        os.close(descriptor)
+    os.environ.clear()
+    os.environ.update(environ)
+    sys.stdin = open(0, encoding="utf-8", closefd=False)  # noqa: SIM115  # open until the process exits
+    sys.stdout = open(1, "w", encoding="utf-8", buffering=1, closefd=False)  # noqa: SIM115  # as above
+    sys.stderr = open(2, "w", encoding="utf-8", buffering=1, closefd=False)  # noqa: SIM115  # as above
+    output = sys.modules["medmost.terminal.output"]  # its consoles detect a terminal when they are created
+    output.out.__dict__, output.err.__dict__ = vars(output._console()), vars(output._console(stderr=True))
+    sys.argv = [module, *arguments]
+    try:
+        sys.modules[module].main()
+    except SystemExit as exit_request:
+        _exit(exit_request.code)
+    _exit(None)
+
+
+def _exit(code: object) -> None:
+    """Exit as Python does, but without finalizing the modules, which would take 0.2 s."""
+    if isinstance(code, str):
+        print(code, file=sys.stderr)  # noqa: T201  # as `sys.exit` does
+    threading._shutdown()  # type: ignore[attr-defined]  # waits for threads, as the interpreter does
+    atexit._run_exitfuncs()
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os._exit(code if isinstance(code, int) else int(code is not None))
+
+
+if __name__ == "__main__":
+    _preload()
+    sys.path.remove(os.getcwd())  # noqa: PTH109  # programs must not be able to import the tests
+    forked = _serve(socket.socket(fileno=os.dup(0)))
+    if forked is not None:
+        _run(**forked[0], streams=forked[1])
+    _exit(None)

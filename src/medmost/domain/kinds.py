@@ -25,7 +25,7 @@ They are tested in double-entry mode. All other kinds are tested in shadow mode.
 
 
 class Owner(StrEnum):
-    """Who decides when both sides changed a field, or differ at first meeting."""
+    """The authority for a field that both sides changed, or that differs when the pair is created."""
 
     GOSUSLUGI = "gosuslugi"
     EMIAS = "emias"

@@ -25,7 +25,7 @@ NonEmptyString = Annotated[str, Meta(min_length=1)]
 
 
 class DataClass(StrEnum):
-    """What a field tells of a person (152-ФЗ art. 3 and 10: health is a special category)."""
+    """The personal data category of a field. Health data is a special category (152-ФЗ, article 10)."""
 
     IDENTITY = "identity"  # names, birth date, policy, SNILS
     CONTACT = "contact"  # phone, email
@@ -35,7 +35,7 @@ class DataClass(StrEnum):
 
 
 class Title(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The same in both languages of the people who read it."""
+    """A text in Russian and English."""
 
     ru: NonEmptyString
     en: NonEmptyString
@@ -45,7 +45,7 @@ class Title(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Copy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A to-only rule: the value is written there as well and never read from there."""
+    """An additional path that the value is written to. It is never read."""
 
     at: NonEmptyString
     reason: Title
@@ -53,7 +53,7 @@ class Copy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 
 
 class Place(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Where one system shows a field. The words of a path are told in `paths`."""
+    """The location and format of a field in one system. The `paths` module describes the path syntax."""
 
     at: NonEmptyString
     also: tuple[str, ...] = msgspec.field(default=(), name="or")  # alternatives, read if `at` is empty
@@ -65,14 +65,14 @@ class Place(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
 
 class Forms(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Shown values of one canonical code: the one that is written, and those that are read besides."""
+    """The values of one canonical code in a system: the one that is written, and synonyms that are read."""
 
     writes: Wire
     reads: tuple[Wire, ...] = ()
 
 
 class CodeRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What each system shows for one canonical code: one value, or several with their declared write form."""
+    """The representation of one canonical code in each system: a single value, or one with synonyms."""
 
     gosuslugi: Wire | Forms
     emias: Wire | Forms
@@ -84,7 +84,10 @@ class CodeRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
 
 class Example(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A value and how each system shows it, both ways; `reads`: other wire values that mean it, only read."""
+    """A canonical value and its representation in each system, tested in both directions.
+
+    `reads` lists alternative representations, which are only tested for reading.
+    """
 
     value: Any
     gosuslugi: Any = msgspec.UNSET
@@ -119,7 +122,7 @@ class RowField(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
 
 class FieldRule(RowField, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A field of a kind: its places, its format, and who decides about it."""
+    """A field of a kind: its paths, its format and its owner in a conflict."""
 
     # Only for two-way fields, where the default is manual resolution. A one-way field is owned by its source.
     owner: Owner | None = None
@@ -133,7 +136,7 @@ class FieldRule(RowField, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
 
 class Constant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What every record that we create there holds, whatever its fields; it is neither read nor compared."""
+    """A fixed value that is written to every record created in a system. It is never read or compared."""
 
     side: Side
     at: NonEmptyString
@@ -142,7 +145,10 @@ class Constant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
 
 class Sample(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """One made-up record as each system shows it: it must read as the fields' examples, and be written so."""
+    """A fictional record in the format of each system.
+
+    Reading it must produce the fields' examples, and writing the examples must produce it.
+    """
 
     gosuslugi: dict[str, Any]
     emias: dict[str, Any]
@@ -158,7 +164,7 @@ class ClinicalPart(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """One file."""
+    """The top level of the file."""
 
     kind: NonEmptyString
     collection: NonEmptyString

@@ -12,7 +12,11 @@ Texts = tuple[str, str, str]
 
 
 class RequirementResult(Struct, frozen=True):
-    """`ru` and `en`: requirement, method, expected result. `troubles`: why it does not hold."""
+    """The result of testing one requirement.
+
+    `ru` and `en` contain the requirement, the method and the expected result. `troubles` lists the reasons
+    for a failure.
+    """
 
     id: str
     ru: Texts
@@ -26,7 +30,11 @@ class RequirementResult(Struct, frozen=True):
 
 
 class Acceptance(Struct):
-    """What a run of the test programme came to. `failed`: ids; `tag` marks its records; `mapping`: a hash."""
+    """The result of an acceptance test run.
+
+    `failed` lists the IDs of the failed requirements, `tag` marks the records that the run created, and
+    `mapping` is the hash of the mappings.
+    """
 
     passed: bool
     failed: list[str]
@@ -40,7 +48,7 @@ class Acceptance(Struct):
 
 @operation("accept", Right.SETTINGS)
 class AcceptSystems(WriteOperation[Acceptance]):
-    """The test programme against both systems"""
+    """Run the acceptance tests against both systems"""
 
     read_only: bool = False
 
@@ -49,9 +57,9 @@ class AcceptSystems(WriteOperation[Acceptance]):
 
 
 class Step(Struct, frozen=True):
-    """One promise of a system, and why it counts as broken.
+    """The result of checking one capability of a system, with the reason if the check failed.
 
-    `promised` is False for what the system's file does not say.
+    `promised` is False if the system file does not declare the capability.
     """
 
     ru: str
@@ -74,9 +82,9 @@ class TriedSystem(Struct):
 
 @operation("system.try", Right.SETTINGS)
 class TrySystem(WriteOperation[TriedSystem]):
-    """Whether a system keeps what it promises
+    """Check that a system behaves as its system file declares
 
-    `write`: also with a test record; `yes`: in production, too.
+    `write` also writes a test record. In production, this requires `yes`.
     """
 
     side: Side

@@ -13,7 +13,7 @@ from medmost.web.responses import route_options
 
 
 class Erasure(msgspec.Struct, forbid_unknown_fields=True):
-    """`reason`: why the data is destroyed, for the act."""
+    """An erasure request. `reason` is printed on the erasure certificate."""
 
     policy: Short
     reason: Short = ""

@@ -11,9 +11,10 @@ from medmost.operations.rights import Right
 
 
 class ErasedPerson(Struct):
-    """`act`: its file.
+    """The result of an erasure. `act` is the path of the certificate.
 
-    `clear_from`: from that day on no copy of the state shows the person, but for the older ones.
+    From the date `clear_from`, the patient's data cannot be read from any backup, except those made before
+    `destroy_copies_before`.
     """
 
     act: str
@@ -27,8 +28,8 @@ class ErasedPerson(Struct):
 class ErasePerson(WriteOperation[ErasedPerson]):
     """Erase a patient's data
 
-    `file`: where the act is written; without one it lies in the folder `acts` beside the settings.
-    `reason`: why, for the act.
+    `file` is the path for the erasure certificate. It defaults to a file in the `acts` subdirectory of the
+    configuration directory. `reason` is printed on the certificate.
     """
 
     policy: str
@@ -40,7 +41,7 @@ class ErasePerson(WriteOperation[ErasedPerson]):
 class ShowErasureAct(Request[str]):
     """Get an erasure certificate
 
-    `id`: its number.
+    `id` is the number of the certificate.
     """
 
     id: Annotated[str, Meta(pattern=r"^[\w-]+\Z")]

@@ -11,7 +11,7 @@ from medmost.operations.rights import Right
 
 
 class Exported(Struct):
-    """Rows of plain values. `more`: the list is longer than an export holds."""
+    """Exported rows. `more` is true if the list was truncated at the export limit."""
 
     columns: tuple[str, ...]
     rows: list[list[Any]]
@@ -20,7 +20,7 @@ class Exported(Struct):
 
 @operation("export.print", Right.RECORDS)
 class NotePrint(WriteOperation[None], kw_only=True):
-    """A list was opened as a sheet to print: `count` rows of it"""
+    """Record in the journal that `count` rows of a list were opened for printing"""
 
     what: str
     count: int
@@ -30,7 +30,8 @@ class NotePrint(WriteOperation[None], kw_only=True):
 class Export(Request[Exported]):
     """Export conflicts, waiting, dead, corrections, journal, links or users
 
-    Its filters are those of the list. `by`: who exports; `actor`: only acts of this person in the journal.
+    The filters are the same as for the list. `by` is the user who requests the export. `actor` limits the
+    journal to the actions of one user.
     """
 
     what: str

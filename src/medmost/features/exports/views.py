@@ -34,10 +34,10 @@ _FILE: Final = {
 
 
 class ExportRequest(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
-    """The filters of the list.
+    """The filters of the exported list.
 
-    Of the journal and of links, `since` and `before` are seconds since 1970; `by_people`: only what somebody
-    did; `patient`: the id of a link, only those of the same person.
+    For the journal and links, `since` and `before` are Unix times. `by_people` selects the actions of users.
+    `patient` is a link ID and selects the entries of that link's patient.
     """
 
     format: Literal["csv", "xlsx"] = "csv"

@@ -23,9 +23,9 @@ _PART: Final = 500
 
 
 class PaperLink(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
-    """A consent on paper: `consent` says which, nothing is linked without one.
+    """A link that is based on a paper consent. `consent` identifies the document and is required.
 
-    With `birth_date` EMIAS has to confirm the person.
+    If `birth_date` is given, EMIAS must confirm the patient's identity.
     """
 
     oid: Short
@@ -62,7 +62,7 @@ async def links(
         float | None, QueryParameter(ge=0, le=1e12, description="Only links before this Unix timestamp")
     ] = None,
 ) -> Response[Any]:
-    """All of them, or a page where `after` or `limit` is given."""
+    """List all links, or one page if `after` or `limit` is given."""
     query = ListLinks(
         after or 0,
         limit or LIST_PAGE_SIZE,

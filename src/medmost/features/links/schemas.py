@@ -13,10 +13,11 @@ STATES: Final = ("active", "suspended", "waiting", "refused", "revoked")
 
 
 class Link(Struct):
-    """`oid`: the ЕСИА account; the policy number is masked.
+    """A link between the ЕСИА account `oid` and a policy, whose number is masked.
 
-    `state`: active, revoked; waiting until EMIAS can be asked; refused then, for the reason in `refusal`.
-    A `suspended` link sends nothing, for the reason in `suspension`.
+    `state` is one of `STATES`. A link is `waiting` until EMIAS is available to verify it, and `refused` if
+    that verification fails, with the reason in `refusal`. A `suspended` link sends nothing, for the reason in
+    `suspension`.
     """
 
     id: int
@@ -32,8 +33,8 @@ class Link(Struct):
 class ListLinks(Request[list[Link]]):
     """List links, oldest first, with masked numbers
 
-    `patient`: the id of a link; only those of the same person. `clinic`: the OID of the patient's clinic.
-    `since`, `before`: when they were made, seconds since 1970.
+    `patient` is a link ID and selects the links of the same patient. `clinic` is the OID of the patient's
+    clinic. `since` and `before` filter by creation time, as Unix times.
     """
 
     after: int | None = None
@@ -50,14 +51,17 @@ class ListLinks(Request[list[Link]]):
 class FindLinks(Request[list[Link]]):
     """Find a patient's links, including ended ones
 
-    `text`: the number of a policy, a former one too, a SNILS, or an ЕСИА account.
+    `text` is a current or previous policy number, a SNILS or an ЕСИА account ID.
     """
 
     text: Short
 
 
 class RefusedRow(Struct, kw_only=True):
-    """A row that made no link, and why. `row`: its place; `line`: of the file. The number is masked."""
+    """A rejected row with the reason and the masked policy number.
+
+    `row` is its position in the request, and `line` is its line number in the file.
+    """
 
     row: int
     line: int | UnsetType = UNSET
@@ -70,11 +74,12 @@ class RefusedRow(Struct, kw_only=True):
 
 
 class Linked(Struct):
-    """`refused`: rows that made no link, and why. `later`: the code of a system that did not answer.
+    """The result of a link import.
 
-    `rounded`: all policy numbers look as if a spreadsheet had rounded them. `would_link`: of a dry run, how
-    many rows would be linked. `unchecked`: rows that EMIAS could not be asked about; they wait, but for those
-    of a dry run.
+    `refused` lists the rejected rows. `later` is the error code if a system did not respond. `rounded` is
+    true if all policy numbers appear to have been rounded by a spreadsheet. `would_link` is the number of
+    links that a dry run would have created. `unchecked` lists the rows that could not be verified because
+    EMIAS was unavailable. Except in a dry run, they are verified later.
     """
 
     linked: list[int]
@@ -90,10 +95,9 @@ class Linked(Struct):
 class ImportLinks(WriteOperation[Linked]):
     """Link policies from paper consents
 
-    `again`: rows that are linked just so already are no trouble, so that an import that was cut off is simply
-    repeated. `deliver`: sends what can be sent before it answers. `dry_run`: links nothing. `wait`: rows that
-    EMIAS cannot be asked about now are kept and linked, or refused, when it answers; without it they are
-    refused.
+    `again` accepts rows that already have an identical link, so that an interrupted import can be repeated.
+    `deliver` sends the pending changes before the response. `dry_run` only validates the rows. `wait` stores
+    rows that EMIAS cannot verify now and verifies them when it is available, instead of rejecting them.
     """
 
     rows: list[dict[str, Any]]
@@ -107,7 +111,7 @@ class ImportLinks(WriteOperation[Linked]):
 
 
 class Followed(Struct):
-    """`followed`: the link holds for this policy from now on."""
+    """The decision about a new policy. `followed` is true if the link now covers it."""
 
     pair: int
     followed: bool

@@ -12,7 +12,7 @@ from medmost.operations.rights import Right
 
 
 class KindTable(Struct, frozen=True):
-    """One kind as people read it. Cells mark names of fields and places by backticks."""
+    """The mapping of one kind as a table. Field names and paths in the cells are enclosed in backticks."""
 
     kind: str
     title: str
@@ -32,7 +32,7 @@ class ShowTables(Request[list[KindTable]]):
 class TryMapping(Request[Tried]):
     """Test a mapping with a record
 
-    `text`: the document as it was written, for the lines of problems.
+    `text` is the source text of `document`. It is used to report line numbers.
     """
 
     kind: str
@@ -45,7 +45,7 @@ class TryMapping(Request[Tried]):
 
 
 class ChangedRecord(Struct):
-    """A record that another version reads or writes otherwise; its key is masked."""
+    """A record that the other mapping version reads or writes differently. Its key is masked."""
 
     pair: int
     key: str
@@ -53,17 +53,18 @@ class ChangedRecord(Struct):
 
 
 class DifferenceWords(Struct):
-    """What differs and what becomes of the records, line by line."""
+    """Descriptions of the changed rules and of their effects on the records, in one language."""
 
     rules: list[str]
     outcomes: dict[str, str]
 
 
 class KindDifference(Struct, kw_only=True):
-    """One kind between two versions.
+    """The differences between two versions of a kind's mapping.
 
-    `was`, `now`: their hashes, empty where the kind was not there. `outcomes`: how many stored pairs would do
-    what. `words`: by language. `proposed`: changed at the console, without the file.
+    `was` and `now` are the hashes of the versions, or empty if a version has no such kind. `outcomes` counts
+    the stored pairs by effect. `words` contains the descriptions by language. `proposed` is true if the
+    change was proposed in the console and is not in the file.
     """
 
     kind: str
@@ -82,7 +83,7 @@ class KindDifference(Struct, kw_only=True):
 class DiffMappings(Request[list[KindDifference]]):
     """List pending mapping changes and their effects
 
-    `other`: a folder of mappings to compare those at work with, instead.
+    If `other` is given, the active mappings are compared with those in that directory instead.
     """
 
     other: str | None = None
@@ -99,14 +100,14 @@ class Applied(Struct):
 class ApplyMappings(WriteOperation[Applied]):
     """Approve mapping changes
 
-    Without a kind: with every one that waits.
+    Without `kind`, all pending changes are approved.
     """
 
     kind: Short | None = None
 
 
 class Crosswalk(Struct):
-    """`unknown`: codes met in its fields that it does not have."""
+    """The fields that use a crosswalk, and the codes found in them that it does not contain."""
 
     fields: list[str]
     unknown: list[UnknownCode]
@@ -116,12 +117,13 @@ class Crosswalk(Struct):
 class AmendMapping(WriteOperation[Applied], kw_only=True):
     """Propose a mapping change without editing files
 
-    With `means`, a code: the other system writes `means` for what this one writes as `value`. Where the
-    dictionary has neither, both are a new code; a new state of a field that only moves forward comes
-    after the state that the other system writes as `after`.
+    With `means`, the change adds a code: `value` on `side` corresponds to `means` in the other system. If the
+    dictionary contains neither, they become a new code. In a forward-only field, the new state follows the
+    state that the other system calls `after`.
 
-    Without it: the field is called `value` there by now, or, with `format`, is written in the format `value`.
-    All of it holds once a second person has agreed.
+    Without `means`, `value` is the field's new name on `side`, or its new format if `format` is set.
+
+    The change takes effect when a second user approves it.
     """
 
     kind: str
@@ -151,7 +153,7 @@ class ShowCrosswalk(Request[Crosswalk]):
 
 
 class CodeTable(Struct):
-    """`codes`: each with what Gosuslugi and EMIAS write for it."""
+    """A crosswalk. Each row of `codes` contains a code and its values in Gosuslugi and EMIAS."""
 
     name: str
     codes: list[list[str]]
@@ -168,7 +170,7 @@ class ListCrosswalks(Request[list[CodeTable]]):
 
 
 class DriftFinding(Struct, kw_only=True):
-    """A change in the shape of records, `at` a place of the system's. `title`: of the field, if any."""
+    """A change in a system's record format, at the path `at`. `title` names the mapped field, if any."""
 
     id: int
     system: str
@@ -184,7 +186,7 @@ class DriftFinding(Struct, kw_only=True):
 
 
 class Drifted(Struct):
-    """Findings, proposed patches by kind, codes that no dictionary has."""
+    """The detected format changes, the proposed patches by kind, and the unknown codes."""
 
     findings: list[DriftFinding]
     patches: dict[str, str]

@@ -8,6 +8,6 @@ from medmost.operations.rights import Right
 
 @operation("backup", Right.SETTINGS)
 class Backup(Request[dict[str, str]]):
-    """A copy of the state, without a stop"""
+    """Back up the database while the service is running"""
 
     file: str

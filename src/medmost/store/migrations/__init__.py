@@ -1,4 +1,4 @@
-"""The state's schema, step by step. A file of `versions` never changes once it is released."""
+"""Database migrations. A file in `versions` is never changed after it is released."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ _WORDS = {
     "sqlite": {"SERIAL": "INTEGER"},
     "postgresql": {"SERIAL": "BIGSERIAL", "INTEGER": "BIGINT", "BLOB": "BYTEA"},
 }
-"""What a type is called, where a database calls it otherwise."""
+"""The names of column types in each database, where they differ from those in the statements."""
 
 
 def execute_all(statements: str) -> None:
-    """Carries out statements that both databases understand, but for the names of some types."""
+    """Execute statements that are valid for both databases, after translating the column types."""
     words = _WORDS[op.get_bind().dialect.name]
     for statement in re.sub(r"\w+", lambda word: words.get(word[0], word[0]), statements).split(";"):
         if statement.strip():

@@ -1,4 +1,4 @@
-"""Alembic's environment. The engine hands its open connection in; there is no ini file."""
+"""The Alembic environment. The caller passes an open connection, so there is no ini file."""
 
 from __future__ import annotations
 

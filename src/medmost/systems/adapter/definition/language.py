@@ -63,10 +63,11 @@ class Title(FileSection, frozen=True):
 
 
 class Login(FileSection, frozen=True):
-    """How we say who we are.
+    """The authentication method.
 
-    Secrets stand in `systems.toml`; `esia` and `client credentials` know their own form. A session's token
-    may be sent anywhere by the name {session}; else it is the bearer token of `Authorization`.
+    Secrets are stored in `systems.toml`. The `esia` and `client credentials` methods have a fixed request
+    format. A session token is sent wherever the placeholder {session} is used, or else as a bearer token in
+    `Authorization`.
     """
 
     by: Literal["none", "client credentials", "basic", "fixed token", "session", "esia", "smart"]
@@ -115,7 +116,7 @@ class RecordId(FileSection, frozen=True):
 
 
 class Record(FileSection, frozen=True):
-    """What the system itself writes about a record."""
+    """The paths of the metadata that the system maintains for each record."""
 
     id: FieldPath | RecordId
     version: Version
@@ -130,9 +131,10 @@ class Record(FileSection, frozen=True):
 
 
 class Pages(FileSection, frozen=True):
-    """`token` and `link`: the answer names the next page.
+    """The pagination method.
 
-    `border`: the next page begins at the last stamp seen. `whole`: one answer holds all that was asked for.
+    With `token` and `link`, the response identifies the next page. With `border`, the next page starts at the
+    last modification time received. With `whole`, one response contains all results.
     """
 
     by: Literal["token", "link", "border", "whole"]
@@ -147,7 +149,7 @@ class Pages(FileSection, frozen=True):
 
 class ListWords(FileSection, frozen=True):
     ask: Body
-    items: FieldPath  # WHOLE if the response body is the list
+    items: FieldPath  # ROOT_PATH if the response body is the list
     pages: Pages
     method: Method = "GET"  # POST sends the parameters in the body
     at: Address = "{records}"
@@ -163,7 +165,7 @@ class ListWords(FileSection, frozen=True):
 
 
 class Tombstones(FileSection, frozen=True):
-    """A list of deletes, for systems whose own list leaves deleted records out."""
+    """The request that lists deletions, for systems that omit deleted records from their lists."""
 
     at: Address
     ask: Body
@@ -194,7 +196,7 @@ class Read(Request, frozen=True):
 
 
 class SignedDocument(Read, frozen=True):
-    """Where the system hands over the signed file of a record: places in the answer, each with base64."""
+    """The request for a record's signed document, and the paths of its Base64 parts in the response."""
 
     file: FieldPath = "file"
     doctor: FieldPath = "signatures.doctor"  # both signatures are detached CMS
@@ -221,7 +223,7 @@ class Change(Write, frozen=True):
 
 
 class Bulk(FileSection, frozen=True):
-    """One call for many writes. The system answers each of them, in the order in which they were sent."""
+    """A request that contains several writes. The response has one result per write, in the same order."""
 
     at: Address
     most: Annotated[int, Meta(ge=2)]  # the maximum number of writes per request
@@ -242,9 +244,10 @@ class FindByOrigin(FileSection, frozen=True):
 
 
 class FindByKey(FileSection, frozen=True):
-    """The key is sent as the system's records write it, or with the members that `fields` gives it.
+    """A search by natural key. The key is sent in the format of a record, or as defined in `fields`.
 
-    By GET they are parameters of an address: then they may tell nothing of a person (config.system_files).
+    With GET, the values are part of the URL, so they must not contain personal data unless
+    `personal_data_in_url` is set.
     """
 
     at: Address = "{records}"
@@ -268,7 +271,7 @@ class Find(FileSection, frozen=True):
 
 
 class AnswerWords(FileSection, frozen=True):
-    """Where the record lies in an answer, and how a failure shows that has status 200."""
+    """The path of the record in a response, and the conditions that identify an error with status 200."""
 
     record: FieldPath | None = None
     success: Sign | None = None
@@ -276,7 +279,7 @@ class AnswerWords(FileSection, frozen=True):
 
 
 class Errors(FileSection, frozen=True):
-    """Where a refusal holds its code, its sentence and the field complained about, and what codes mean."""
+    """The paths of the code, message and field in an error response, and the meanings of the codes."""
 
     code: tuple[FieldPath, ...] = ()
     reason: FieldPath | tuple[FieldPath, ...] = ()  # the messages at all of these paths are joined
@@ -321,7 +324,7 @@ class Reference(FileSection, frozen=True):
 
 
 class NamedRecord(FileSection, frozen=True):
-    """How records name another one by its id: a visit its patient, a doctor or a clinic."""
+    """A reference to another record by its ID, such as the patient, doctor or clinic of a visit."""
 
     id: FieldPath  # the path of the ID, or of a URL that ends with it
     of: NonEmptyString  # the collection of the referenced record
@@ -330,7 +333,7 @@ class NamedRecord(FileSection, frozen=True):
 
 
 class DividedTime(FileSection, frozen=True):
-    """A moment whose day and hour stand in two members."""
+    """A timestamp whose date and time are separate members."""
 
     date: FieldPath
     time: FieldPath
@@ -352,7 +355,7 @@ class FhirOptions(FileSection, frozen=True):
 
 
 class SystemFile(FileSection, frozen=True):
-    """One file."""
+    """The top level of the file."""
 
     system: NonEmptyString
     title: Title
@@ -391,7 +394,7 @@ class SystemFile(FileSection, frozen=True):
 
 
 class ClassFile(FileSection, frozen=True):
-    """A system that does not fit these words is spoken to by a class with `systems.contract.System`."""
+    """A system that this schema cannot describe. A Python class implements `systems.contract.System`."""
 
     system: NonEmptyString
     title: Title

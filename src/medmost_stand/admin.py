@@ -102,7 +102,7 @@ class Admin:
 
     async def get_faults(self, _: Call) -> web.Response:
         """Return the fault rules and the number of times that each has fired."""
-        return json_response(orjson.dumps({"rules": [rule.shown() for rule in self._state.faults.rules]}))
+        return json_response(orjson.dumps({"rules": [rule.as_json() for rule in self._state.faults.rules]}))
 
     async def put_faults(self, call: Call) -> web.Response:
         """Replace all fault rules."""

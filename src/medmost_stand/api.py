@@ -14,7 +14,7 @@ from typing import Any, Literal
 from aiohttp import web
 
 from medmost_stand.call import MAX_BODY_BYTES, Call
-from medmost_stand.faults import Draw, Faults
+from medmost_stand.faults import Faults, SelectedFaults
 from medmost_stand.limits import CallLimit
 from medmost_stand.rejection import Reason, RequestRejected
 
@@ -124,17 +124,17 @@ def _wrap_handler(
     async def serve(request: web.Request) -> web.StreamResponse:
         if allows_faults and guards.faults.rules:
             draw = guards.faults.draw(route.method, request.path, route.collection, named_only=named_only)
-            response = await draw.spoil(request, lambda: respond(request, draw))
+            response = await draw.handle(request, lambda: respond(request, draw))
         else:
             response = await respond(request, None)
         guards.calls[route.method, path, response.status] += 1
         return response
 
-    async def respond(request: web.Request, draw: Draw | None) -> web.StreamResponse:
+    async def respond(request: web.Request, draw: SelectedFaults | None) -> web.StreamResponse:
         try:
             client = _authenticate(route, guards, request)
             call = Call(request, client, route.collection)
-            return await route.handler(call if draw is None else draw.taken(call))
+            return await route.handler(call if draw is None else draw.distort_request(call))
         except RequestRejected as rejection:
             return guards.refused(rejection)
 

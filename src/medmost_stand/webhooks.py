@@ -96,7 +96,9 @@ class Webhooks:
         if not record.deleted and len(serialized) < RECORD_LIMIT_BYTES:
             if self._faults.rules:
                 return orjson.dumps(
-                    self._faults.told(record.collection, payload | {"record": orjson.loads(serialized)})
+                    self._faults.distort_webhook(
+                        record.collection, payload | {"record": orjson.loads(serialized)}
+                    )
                 )
             return orjson.dumps(payload)[:-1] + b',"record":' + serialized + b"}"
         return orjson.dumps(payload)
@@ -106,7 +108,7 @@ class Webhooks:
         shuffled, lost, outgoing = False, False, [message]
         for rule in self._faults.draw_hooks(message.collection) if self._faults.rules else ():
             if rule.effect == "webhook-duplicate":
-                outgoing += [_copy(message) for _ in range(rule.given["times"])]
+                outgoing += [_copy(message) for _ in range(rule.arguments["times"])]
             elif rule.effect == "webhook-forged":
                 outgoing.append(_forged(message))
             elif rule.effect == "webhook-shuffle":

@@ -271,10 +271,10 @@ async def test_responses_to_one_request_are_replayed_in_order() -> None:
 
 async def test_replayed_token_has_its_full_lifetime() -> None:
     async with running_stand(only="emias") as running:
-        lifetime = tape._life(running["emias"].headers["Authorization"].split()[1])
+        lifetime = tape._lifetime(running["emias"].headers["Authorization"].split()[1])
     assert lifetime == 3600
     (body,) = await post_all(Replay([exchange(answer={"access_token": {"$token": lifetime}})]), None)
-    assert tape._life(body["access_token"]) == 3600
+    assert tape._lifetime(body["access_token"]) == 3600
 
 
 @pytest.mark.parametrize(

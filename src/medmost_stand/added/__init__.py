@@ -1,6 +1,6 @@
-"""Collections that files add to both systems (`--collections DIR`): no code knows them by name."""
+"""Additional collections that are defined in files (`--collections DIR`) and served by both systems."""
 
 from medmost_stand.added.files import CollectionErrors, load_collections
-from medmost_stand.added.sorts import Added
+from medmost_stand.added.model import Added
 
 __all__ = ["Added", "CollectionErrors", "load_collections"]

@@ -1,12 +1,12 @@
-"""One field of a collection file, and the reading of YAML with line numbers."""
+"""Parsing and validation of the fields in a collection file, with line numbers for errors."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from medmost_stand.added.makers import maker
-from medmost_stand.added.sorts import Column
+from medmost_stand.added.generators import parse_generator
+from medmost_stand.added.model import Column
 from medmost_stand.added.types import TYPES, Type, code
 from medmost_stand.dialect import Status
 from medmost_stand.world.model import SYSTEMS, System
@@ -15,59 +15,59 @@ _ROW = ("type", "emias", "gosuslugi", "required", "refers", "codes", "onward", "
 
 
 class Reader:
-    """Takes values out of a parsed file and notes what is wrong with them."""
+    """Reads values from a parsed YAML file and collects the validation errors."""
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self.faults: list[str] = []
+        self.errors: list[str] = []
 
-    def fault(self, place: Any, key: str, text: str) -> None:
-        """Notes a fault at the line of a key, or of the mapping that lacks it."""
-        line = place.lc.key(key)[0] if key in place else place.lc.line
-        self.faults.append(f"{self._name}:{line + 1}: {text}")
+    def error(self, node: Any, key: str, text: str) -> None:
+        """Record an error at the line of `key`, or at the line of its mapping if the key is missing."""
+        line = node.lc.key(key)[0] if key in node else node.lc.line
+        self.errors.append(f"{self._name}:{line + 1}: {text}")
 
-    def only(self, place: Any, allowed: Sequence[str], about: str) -> None:
-        """Notes every key that is not allowed."""
-        for key in place:
+    def check_keys(self, node: Any, allowed: Sequence[str], field_name: str) -> None:
+        """Record an error for each key that is not in `allowed`."""
+        for key in node:
             if key not in allowed:
-                where = f"«{about}»: " if about else ""
-                self.fault(place, key, f"{where}слово «{key}» неизвестно; можно: {', '.join(allowed)}")
+                where = f"«{field_name}»: " if field_name else ""
+                self.error(node, key, f"{where}слово «{key}» неизвестно; можно: {', '.join(allowed)}")
 
-    def text(self, place: Any, key: str, about: str, *, required: bool = False) -> str | None:
-        """A string, None where it is left out."""
-        value = place.get(key)
+    def text(self, node: Any, key: str, field_name: str, *, required: bool = False) -> str | None:
+        """Return a non-empty string, or None if it is missing or invalid."""
+        value = node.get(key)
         if value is None and not required:
             return None
         if not isinstance(value, str) or not value.strip():
-            self.fault(place, key, f"{_named(about, key)}: нужна непустая строка")
+            self.error(node, key, f"{_named(field_name, key)}: нужна непустая строка")
             return None
         return value
 
-    def flag(self, place: Any, key: str, about: str, *, default: bool = False) -> bool:
-        """true or false."""
-        value = place.get(key, default)
+    def flag(self, node: Any, key: str, field_name: str, *, default: bool = False) -> bool:
+        """Return a Boolean, or `default` if it is missing or invalid."""
+        value = node.get(key, default)
         if not isinstance(value, bool):
-            self.fault(place, key, f"{_named(about, key)}: нужно true или false")
+            self.error(node, key, f"{_named(field_name, key)}: нужно true или false")
             return default
         return value
 
-    def mapping(self, place: Any, key: str, about: str, *, required: bool = False) -> Any:
-        """A nested mapping, empty where it is left out."""
-        value = place.get(key)
+    def mapping(self, node: Any, key: str, field_name: str, *, required: bool = False) -> Any:
+        """Return a nested mapping, or an empty one if it is missing or invalid."""
+        value = node.get(key)
         if value is None and not required:
             return {}
         if not isinstance(value, Mapping) or not value:
-            self.fault(place, key, f"{_named(about, key)}: нужно непустое отображение")
+            self.error(node, key, f"{_named(field_name, key)}: нужно непустое отображение")
             return {}
         return value
 
 
 def column_of(reader: Reader, name: str, row: Any) -> Column | None:
-    """The field of one row; None once a fault is noted."""
+    """Parse the definition of a field. Return None if it has an error."""
     if not row:
         return None
-    noted = len(reader.faults)
-    reader.only(row, _ROW, name)
+    error_count = len(reader.errors)
+    reader.check_keys(row, _ROW, name)
     at: dict[System, str] = {
         system: reader.text(row, system, name, required=True) or "" for system in SYSTEMS
     }
@@ -75,14 +75,14 @@ def column_of(reader: Reader, name: str, row: Any) -> Column | None:
     found = _type(reader, name, row, kind)
     part = row.get("share", 1.0)
     if isinstance(part, bool) or not isinstance(part, int | float) or not 0 <= part <= 1:
-        reader.fault(row, "share", f"поле «{name}»: share — число от 0 до 1")
+        reader.error(row, "share", f"поле «{name}»: share — число от 0 до 1")
     make = None
     if "make" in row:
         try:
-            make, _ = maker(row["make"], str(kind))
+            make, _ = parse_generator(row["make"], str(kind))
         except ValueError as error:
-            reader.fault(row, "make", f"поле «{name}»: {error}")
-    if found is None or len(reader.faults) > noted:
+            reader.error(row, "make", f"поле «{name}»: {error}")
+    if found is None or len(reader.errors) > error_count:
         return None
     return Column(name, found, at, make, float(part))
 
@@ -91,44 +91,50 @@ def _type(reader: Reader, name: str, row: Any, kind: Any) -> Type | None:
     if kind == "code":
         words = reader.mapping(row, "codes", name, required=True)
         for neutral in words:
-            told = words[neutral]
-            if not isinstance(told, Mapping) or not all(
-                isinstance(told.get(system), str) for system in SYSTEMS
+            values = words[neutral]
+            if not isinstance(values, Mapping) or not all(
+                isinstance(values.get(system), str) for system in SYSTEMS
             ):
-                reader.fault(
+                reader.error(
                     words, neutral, f"поле «{name}»: у кода «{neutral}» нужны слова emias и gosuslugi"
                 )
                 return None
         return code(words) if words else None
     if kind not in TYPES:
         allowed = ", ".join((*TYPES, "code"))
-        reader.fault(row, "type", f"поле «{name}»: тип «{kind}» неизвестен; можно: {allowed}")
+        reader.error(row, "type", f"поле «{name}»: тип «{kind}» неизвестен; можно: {allowed}")
         return None
     if "codes" in row:
-        reader.fault(row, "codes", f"поле «{name}»: codes бывает только у типа code")
+        reader.error(row, "codes", f"поле «{name}»: codes бывает только у типа code")
     return TYPES[kind]
 
 
 def status_of(reader: Reader, fields: Any, columns: Sequence[Column], system: System) -> Status | None:
-    """The forward-only status of a collection in the words of one system;
-    None where no field has `onward`.
-    """
+    """Return a collection's forward-only status in one system's codes, or None if no field has `onward`."""
     for column in columns:
         row = fields[column.name]
         onward = reader.mapping(row, "onward", column.name)
         if not onward:
             continue
         words = row.get("codes") or {}
-        say = {neutral: words[neutral][system] for neutral in words}
+        system_codes = {neutral: words[neutral][system] for neutral in words}
         for neutral, following in onward.items():
-            if neutral not in say or not isinstance(following, list) or not set(following) <= set(say):
-                text = f"поле «{column.name}»: onward ведёт от кода к списку кодов; есть: {', '.join(say)}"
-                reader.fault(onward, neutral, text)
+            if (
+                neutral not in system_codes
+                or not isinstance(following, list)
+                or not set(following) <= set(system_codes)
+            ):
+                known = ", ".join(system_codes)
+                text = f"поле «{column.name}»: onward ведёт от кода к списку кодов; есть: {known}"
+                reader.error(onward, neutral, text)
                 return None
-        steps = {say[old]: frozenset(say[new] for new in new_codes) for old, new_codes in onward.items()}
+        steps = {
+            system_codes[old]: frozenset(system_codes[new] for new in new_codes)
+            for old, new_codes in onward.items()
+        }
         return Status(column.at[system], steps)
     return None
 
 
-def _named(about: str, key: str) -> str:
-    return f"поле «{about}», {key}" if about else key
+def _named(field_name: str, key: str) -> str:
+    return f"поле «{field_name}», {key}" if field_name else key

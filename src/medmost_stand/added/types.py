@@ -1,4 +1,4 @@
-"""Types of the fields of an added collection: how each system spells and checks a value."""
+"""Field types of added collections, with each system's format and validation."""
 
 from __future__ import annotations
 
@@ -7,17 +7,20 @@ from dataclasses import dataclass
 from typing import Any
 
 from medmost_stand import formats
-from medmost_stand.world import spelling as say
+from medmost_stand.world import spelling
 
-Say = Callable[[Any], Any]
+Renderer = Callable[[Any], Any]
 
 
 @dataclass(frozen=True, slots=True)
 class Type:
-    """`say` turns a neutral value into the wire form of a system, `format` is what the system checks;
-    `broken` is a wire value that no reading fits."""
+    """A field type.
 
-    say: Mapping[str, Say]
+    `render` converts a canonical value to a system's format, and `format` is the validation that the system
+    applies. `broken` is an example of an invalid value.
+    """
+
+    render: Mapping[str, Renderer]
     format: Mapping[str, formats.Format]
     broken: Any = None
 
@@ -31,7 +34,7 @@ def _both(form: formats.Format, broken: Any = None) -> Type:
 
 
 def _two(
-    emias: tuple[Say, formats.Format], gosuslugi: tuple[Say, formats.Format], broken: Any = None
+    emias: tuple[Renderer, formats.Format], gosuslugi: tuple[Renderer, formats.Format], broken: Any = None
 ) -> Type:
     return Type(
         {"emias": emias[0], "gosuslugi": gosuslugi[0]}, {"emias": emias[1], "gosuslugi": gosuslugi[1]}, broken
@@ -46,32 +49,36 @@ TYPES: Mapping[str, Type] = {
     "email": _both(formats.EMAIL),
     "snils": _two(
         (_same, formats.pattern(r"\d{11}", "СНИЛС из 11 цифр")),
-        (say.russian_snils, formats.pattern(r"\d{3}-\d{3}-\d{3} \d{2}", "СНИЛС вида 112-233-445 95")),
+        (spelling.russian_snils, formats.pattern(r"\d{3}-\d{3}-\d{3} \d{2}", "СНИЛС вида 112-233-445 95")),
     ),
     "phone": _two(
         (_same, formats.pattern(r"\+7\d{10}", "телефон вида +79102206415")),
-        (say.russian_phone, formats.pattern(r"\+7\(\d{3}\)\d{7}", "телефон вида +7(910)2206415")),
+        (spelling.russian_phone, formats.pattern(r"\+7\(\d{3}\)\d{7}", "телефон вида +7(910)2206415")),
     ),
-    "date": _two((say.iso_date, formats.ISO_DATE), (say.russian_date, formats.RU_DATE), "2026-02-31"),
+    "date": _two(
+        (spelling.iso_date, formats.ISO_DATE), (spelling.russian_date, formats.RU_DATE), "2026-02-31"
+    ),
     "time": _two(
-        (say.iso_time, formats.ISO_TIME), (say.russian_time, formats.RU_TIME), "2026-02-31T10:00:00+03:00"
+        (spelling.iso_time, formats.ISO_TIME),
+        (spelling.russian_time, formats.RU_TIME),
+        "2026-02-31T10:00:00+03:00",
     ),
     "integer": _two(
         (_same, formats.INTEGER), (str, formats.pattern(r"-?\d+", "целое число цифрами")), "много"
     ),
-    "number": _two((_same, formats.NUMBER), (say.russian_decimal, formats.COMMA_NUMBER), "много"),
-    "flag": _two((_same, formats.FLAG), (say.yes_no, formats.codes("Да", "Нет")), "возможно"),
+    "number": _two((_same, formats.NUMBER), (spelling.russian_decimal, formats.COMMA_NUMBER), "много"),
+    "flag": _two((_same, formats.FLAG), (spelling.yes_no, formats.codes("Да", "Нет")), "возможно"),
 }
-"""`code` is made from its list, see `code`."""
+"""The `code` type is missing here, because `code()` builds it for each list of codes."""
 
 
 def code(words: Mapping[str, Mapping[str, str]]) -> Type:
-    """A closed list: neutral code -> the word of each system."""
-    said = {
+    """Return an enumerated type. `words` maps each canonical code to its value in each system."""
+    by_system = {
         system: {neutral: row[system] for neutral, row in words.items()} for system in ("emias", "gosuslugi")
     }
     return Type(
-        {system: table.__getitem__ for system, table in said.items()},
-        {system: formats.codes(*table.values()) for system, table in said.items()},
+        {system: table.__getitem__ for system, table in by_system.items()},
+        {system: formats.codes(*table.values()) for system, table in by_system.items()},
         "НЕИЗВЕСТНО",
     )

@@ -1,7 +1,7 @@
-"""Faults put into a system on purpose (`PUT /stand/faults`): which calls they meet and what they do."""
+"""Fault injection (`PUT /stand/faults`): rules that select requests, and their effects."""
 
-from medmost_stand.faults.draws import Draw, Faults
 from medmost_stand.faults.rules import Rule
+from medmost_stand.faults.selection import Faults, SelectedFaults
 from medmost_stand.faults.table import EFFECTS, parse_rules
 
-__all__ = ["EFFECTS", "Draw", "Faults", "Rule", "parse_rules"]
+__all__ = ["EFFECTS", "Faults", "Rule", "SelectedFaults", "parse_rules"]

@@ -1,7 +1,7 @@
-"""Drift of a system's shape: a field is renamed, lost or new, a code unknown.
+"""Schema drift: renamed, missing and new fields, and unknown codes.
 
-What the rule shows differently the system also takes differently, so that a client that writes a record back
-as it was shown neither loses nor spoils anything inside.
+Each change to responses is reversed in requests, so a client that writes a record back as it received it does
+not corrupt the stored data.
 """
 
 from __future__ import annotations
@@ -13,79 +13,79 @@ from typing import Any
 import orjson
 
 from medmost_stand.dialect import Body
-from medmost_stand.faults.twists import Reply, Twist, has, places
+from medmost_stand.faults.distortions import Distortion, Reply, has, locations
 
 
-class FieldTwist(Twist):
-    """Acts on one field of every record shown, unless `records` asks for a part of them."""
+class FieldDistortion(Distortion):
+    """A distortion of one field in all returned records, or in the fraction given by `records`."""
 
     hooks = True
 
-    def touches(self, reply: Reply) -> bool:
-        return any(self.meant(record) and self.wanted(record) for record in reply.records())
+    def affects(self, reply: Reply) -> bool:
+        return any(self.is_selected(record) and self.is_applicable(record) for record in reply.records())
 
-    def show(self, reply: Reply) -> None:
+    def apply_to_response(self, reply: Reply) -> None:
         for record in reply.records():
-            if self.meant(record) and self.wanted(record):
-                self.shown(record)
+            if self.is_selected(record) and self.is_applicable(record):
+                self.modify(record)
 
-    def meant(self, record: Body) -> bool:
-        """The same records at every look: chosen by id and seed."""
-        part: float = self.rule.given["records"]
+    def is_selected(self, record: Body) -> bool:
+        """Return whether the record is affected. This depends only on its ID and the seed."""
+        part: float = self.rule.arguments["records"]
         if part >= 1:
             return True
         mark = hash_of(f"{self.rule.seed}/{record.get('id')}")
         return mark < part
 
-    def wanted(self, record: Body) -> bool:
-        """Whether this record has what the effect is about."""
-        return has(record, self.rule.given["field"])
+    def is_applicable(self, record: Body) -> bool:
+        """Return whether the distortion is applicable to the record's fields."""
+        return has(record, self.rule.arguments["field"])
 
-    def shown(self, record: Body) -> None:
-        """Changes one record in place."""
+    def modify(self, record: Body) -> None:
+        """Modify one record in place."""
         raise NotImplementedError
 
     def stored(self, record_id: str | None) -> Body | None:
-        """What the system itself has of a record that is written to."""
+        """Return the stored fields of a record, or None if it does not exist."""
         record = None if record_id is None else self.system.shelves[self.collection].records.get(record_id)
         return None if record is None or record.deleted else record.fields()
 
-    def kept_inside(self, body: Body, record_id: str | None, field: str) -> Body:
-        """The body with the stored value of a field, where the record has it."""
+    def with_stored_value(self, body: Body, record_id: str | None, field: str) -> Body:
+        """Return `body` with the stored value of `field`, if the stored record has one."""
         stored = self.stored(record_id)
         if stored is None or not has(stored, field):
             return body
         return transplanted(stored, body, field)
 
 
-class FieldRenamed(FieldTwist):
-    """`field` is called `to`, in what is shown, in what is taken and in refusals.
+class FieldRenamed(FieldDistortion):
+    """Rename `field` to `to` in responses, requests and error messages.
 
-    The two names change places, so an unknown field that had the new name is not lost.
+    The two names are swapped, so an unknown field that already has the new name is not lost.
     """
 
-    def shown(self, record: Body) -> None:
-        swap(record, self.rule.given["field"], self.rule.given["to"])
+    def modify(self, record: Body) -> None:
+        swap(record, self.rule.arguments["field"], self.rule.arguments["to"])
 
-    def take(self, body: Body, _: str | None) -> Body:
-        old, new = self.rule.given["field"], self.rule.given["to"]
-        partly = self.rule.share < 1 or self.rule.given["records"] < 1
+    def apply_to_record(self, body: Body, _: str | None) -> Body:
+        old, new = self.rule.arguments["field"], self.rule.arguments["to"]
+        partly = self.rule.share < 1 or self.rule.arguments["records"] < 1
         if self.rule.spent or not (has(body, new) or (has(body, old) and not partly)):
-            return body  # while only some answers show the new name, both names are taken
+            return body  # accept both names while only some responses use the new one
         body = copy.deepcopy(body)
-        if not partly and not has(body, new):  # the former name means nothing any more
-            for place, step in list(places(body, old)):
-                place.pop(step, None)
+        if not partly and not has(body, new):  # the old name is now ignored
+            for parent, step in list(locations(body, old)):
+                parent.pop(step, None)
         swap(body, old, new)
         return body
 
-    def touches(self, reply: Reply) -> bool:
-        return self._names_field(reply) or super().touches(reply)
+    def affects(self, reply: Reply) -> bool:
+        return self._names_field(reply) or super().affects(reply)
 
-    def show(self, reply: Reply) -> None:
-        super().show(reply)
+    def apply_to_response(self, reply: Reply) -> None:
+        super().apply_to_response(reply)
         if self._names_field(reply):
-            old, new = self.rule.given["field"], self.rule.given["to"]
+            old, new = self.rule.arguments["field"], self.rule.arguments["to"]
             text = (
                 orjson.dumps(reply.doc)
                 .decode()
@@ -95,114 +95,114 @@ class FieldRenamed(FieldTwist):
             reply.doc = orjson.loads(text)
 
     def _names_field(self, reply: Reply) -> bool:
-        return reply.status >= 400 and f"«{self.rule.given['field']}»" in orjson.dumps(reply.doc).decode()
+        return reply.status >= 400 and f"«{self.rule.arguments['field']}»" in orjson.dumps(reply.doc).decode()
 
 
-class FieldMissing(FieldTwist):
-    """`field` is not shown any more; the system keeps its value, and a record written without it keeps it."""
+class FieldMissing(FieldDistortion):
+    """Omit `field` from responses. A write without the field preserves its stored value."""
 
-    def shown(self, record: Body) -> None:
-        for place, step in places(record, self.rule.given["field"]):
-            place.pop(step, None)
+    def modify(self, record: Body) -> None:
+        for parent, step in locations(record, self.rule.arguments["field"]):
+            parent.pop(step, None)
 
-    def take(self, body: Body, record_id: str | None) -> Body:
-        field = self.rule.given["field"]
-        return body if has(body, field) else self.kept_inside(body, record_id, field)
+    def apply_to_record(self, body: Body, record_id: str | None) -> Body:
+        field = self.rule.arguments["field"]
+        return body if has(body, field) else self.with_stored_value(body, record_id, field)
 
 
-class FieldExtra(FieldTwist):
-    """`field` is new and holds `value`; it is the system's own, whatever is written to it."""
+class FieldExtra(FieldDistortion):
+    """Add `field` with `value` to responses, and ignore it when it is written back."""
 
-    def wanted(self, record: Body) -> bool:
-        return len(record) > 1 and "id" in record and not has(record, self.rule.given["field"])
+    def is_applicable(self, record: Body) -> bool:
+        return len(record) > 1 and "id" in record and not has(record, self.rule.arguments["field"])
 
-    def shown(self, record: Body) -> None:
-        for place, step in places(record, self.rule.given["field"]):
-            place[step] = self.rule.given["value"]
+    def modify(self, record: Body) -> None:
+        for parent, step in locations(record, self.rule.arguments["field"]):
+            parent[step] = self.rule.arguments["value"]
 
-    def take(self, body: Body, _: str | None) -> Body:
-        field, value = self.rule.given["field"], self.rule.given["value"]
-        if not any(place.get(step) == value for place, step in places(body, field)):
+    def apply_to_record(self, body: Body, _: str | None) -> Body:
+        field, value = self.rule.arguments["field"], self.rule.arguments["value"]
+        if not any(parent.get(step) == value for parent, step in locations(body, field)):
             return body
         body = copy.deepcopy(body)
-        for place, step in places(body, field):
-            place.pop(step, None)
+        for parent, step in locations(body, field):
+            parent.pop(step, None)
         return body
 
 
-class EnumUnknown(FieldTwist):
-    """`field` holds `value`, a code that nobody has announced; written back so, it changes nothing."""
+class EnumUnknown(FieldDistortion):
+    """Return the unknown code `value` in `field`. Writing that code back preserves the stored value."""
 
-    def wanted(self, record: Body) -> bool:
-        return has(record, self.rule.given["field"])
+    def is_applicable(self, record: Body) -> bool:
+        return has(record, self.rule.arguments["field"])
 
-    def shown(self, record: Body) -> None:
-        for place, step in places(record, self.rule.given["field"]):
-            if step in place:
-                place[step] = self.rule.given["value"]
+    def modify(self, record: Body) -> None:
+        for parent, step in locations(record, self.rule.arguments["field"]):
+            if step in parent:
+                parent[step] = self.rule.arguments["value"]
 
-    def take(self, body: Body, record_id: str | None) -> Body:
-        field, value = self.rule.given["field"], self.rule.given["value"]
-        if not any(place.get(step) == value for place, step in places(body, field)):
+    def apply_to_record(self, body: Body, record_id: str | None) -> Body:
+        field, value = self.rule.arguments["field"], self.rule.arguments["value"]
+        if not any(parent.get(step) == value for parent, step in locations(body, field)):
             return body
-        return self.kept_inside(body, record_id, field)
+        return self.with_stored_value(body, record_id, field)
 
 
 def hash_of(text: str) -> float:
-    """A number of [0, 1) that a text always gives."""
+    """Hash a string to a number in [0, 1)."""
     return int.from_bytes(blake2b(text.encode(), digest_size=6).digest()) / 2**48
 
 
-def swap(body: Body, one: str, other: str) -> None:
-    """Exchanges what stands at two paths, in place; beside each other they may stand in lists, too."""
-    head, _, last = one.rpartition(".")
+def swap(body: Body, first: str, other: str) -> None:
+    """Swap the values at two paths in place. Paths with the same parent may pass through lists."""
+    head, _, last = first.rpartition(".")
     other_head, _, other_last = other.rpartition(".")
     if head == other_head:
-        for place, _ in list(places(body, one)):
-            _exchange(place, last, place, other_last)
+        for parent, _ in list(locations(body, first)):
+            _exchange(parent, last, parent, other_last)
         return
-    _make_way(body, head)
-    _make_way(body, other_head)
-    here, there = next(places(body, one), None), next(places(body, other), None)
-    if here is not None and there is not None:
-        _exchange(here[0], last, there[0], other_last)
+    _create_parents(body, head)
+    _create_parents(body, other_head)
+    first_parent, other_parent = next(locations(body, first), None), next(locations(body, other), None)
+    if first_parent is not None and other_parent is not None:
+        _exchange(first_parent[0], last, other_parent[0], other_last)
 
 
-def _exchange(here: Body, one: str, there: Body, other: str) -> None:
-    gone = object()
-    mine: Any = here.pop(one, gone)
-    theirs: Any = there.pop(other, gone)
-    if mine is not gone:
-        there[other] = mine
-    if theirs is not gone:
-        here[one] = theirs
+def _exchange(first_parent: Body, first: str, other_parent: Body, other: str) -> None:
+    missing = object()
+    first_value: Any = first_parent.pop(first, missing)
+    other_value: Any = other_parent.pop(other, missing)
+    if first_value is not missing:
+        other_parent[other] = first_value
+    if other_value is not missing:
+        first_parent[first] = other_value
 
 
-def _make_way(body: Body, path: str) -> None:
-    place = body
+def _create_parents(body: Body, path: str) -> None:
+    parent = body
     for step in path.split(".") if path else ():
-        found = place.setdefault(step, {})
+        found = parent.setdefault(step, {})
         if not isinstance(found, dict):
             return
-        place = found
+        parent = found
 
 
 def transplanted(source: Body, target: Body, path: str) -> Body:
-    """A copy of `target` with what `source` has at the path; rows of lists are matched by their place."""
-    made = copy.deepcopy(target)
+    """Return a copy of `target` with the value that `source` has at `path`. Rows are matched by index."""
+    result = copy.deepcopy(target)
     head, _, _ = path.rpartition(".")
-    if not any(isinstance(place, list) for place in _steps(source, head)):
-        _make_way(made, head)
-    for (old, step), (new, _) in zip(places(source, path), places(made, path), strict=False):
+    if not any(isinstance(parent, list) for parent in _steps(source, head)):
+        _create_parents(result, head)
+    for (old, step), (new, _) in zip(locations(source, path), locations(result, path), strict=False):
         if step in old:
             new[step] = old[step]
-    return made
+    return result
 
 
 def _steps(body: Body, path: str) -> list[Any]:
     found: list[Any] = []
-    place: Any = body
+    parent: Any = body
     for step in path.split(".") if path else ():
-        place = place.get(step) if isinstance(place, dict) else None
-        found.append(place)
+        parent = parent.get(step) if isinstance(parent, dict) else None
+        found.append(parent)
     return found

@@ -1,59 +1,60 @@
-"""Lists that lie: rows shift between pages, the count is wrong, a full list comes empty."""
+"""Pagination faults: shifted pages, wrong totals and empty lists."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
 from medmost_stand.call import Call
-from medmost_stand.faults.twists import Reply, Twist
+from medmost_stand.faults.distortions import Distortion, Reply
 
 
 def is_list(call: Call) -> bool:
-    """Whether a page of a collection is asked for, not the records of an origin."""
+    """Return whether the request lists a collection, as opposed to searching by origin ID."""
     request = call.request
     return request.method == "GET" and "id" not in request.match_info and "origin" not in request.query
 
 
-class PageShift(Twist):
-    """Pages after the first begin `rows` further on, as if so many earlier rows had gone meanwhile; below
-    zero they begin earlier and repeat what the page before them ended with.
+class PageShift(Distortion):
+    """Start every page after the first `rows` rows later, as if earlier rows had been deleted.
+
+    With a negative value, pages start earlier and repeat rows.
     """
 
     early = True
 
-    def meets(self, call: Call) -> bool:
+    def matches(self, call: Call) -> bool:
         query = call.request.query
         return is_list(call) and (bool(query.get("pageToken")) or query.get("page", "0") != "0")
 
     def call(self, call: Call) -> Call:
-        return replace(call, shift=call.shift + self.rule.given["rows"])
+        return replace(call, shift=call.shift + self.rule.arguments["rows"])
 
 
-class WrongTotal(Twist):
-    """Gosuslugi's `total` is `rows` off.
+class WrongTotal(Distortion):
+    """Add `rows` to the `total` that Gosuslugi reports.
 
-    EMIAS counts nothing: there every last page has a token to one more, empty page, or, below zero, the list
-    ends a page early.
+    EMIAS reports no total. Its last page links to an extra empty page instead, or the list ends one page
+    early if `rows` is negative.
     """
 
     early = True
 
-    def meets(self, call: Call) -> bool:
+    def matches(self, call: Call) -> bool:
         return is_list(call)
 
     def call(self, call: Call) -> Call:
-        return replace(call, miscount=self.rule.given["rows"])
+        return replace(call, miscount=self.rule.arguments["rows"])
 
 
-class EmptyList(Twist):
-    """A page without rows and with nothing to follow, as if the system had nothing at all."""
+class EmptyList(Distortion):
+    """Return an empty last page, as if the collection had no records."""
 
     early = True
 
-    def meets(self, call: Call) -> bool:
+    def matches(self, call: Call) -> bool:
         return is_list(call)
 
-    def show(self, reply: Reply) -> None:
+    def apply_to_response(self, reply: Reply) -> None:
         for name in ("items", "content"):
             if name in reply.doc:
                 reply.doc[name] = []

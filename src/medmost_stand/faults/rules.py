@@ -1,4 +1,4 @@
-"""One fault as it was put: where it acts, how often, with what parameters."""
+"""Fault rules: which requests they match, how often they fire, and their parameters."""
 
 from __future__ import annotations
 
@@ -16,20 +16,20 @@ HOW_OFTEN = ("share", "count", "seed")
 
 @dataclass(frozen=True, slots=True)
 class Parameter:
-    """What an effect can be told; `default` None says that it is left out."""
+    """A parameter of an effect. If `default` is None, it has no value unless one is given."""
 
     expected: str
-    fits: Callable[[Any], bool]
+    is_valid: Callable[[Any], bool]
     default: Any = None
     required: bool = False
 
 
 @dataclass(slots=True)
 class Rule:
-    """It fires on a matching call with probability `share`, at most `count` times."""
+    """A rule that fires on a matching request with the probability `share`, at most `count` times."""
 
     effect: str
-    given: dict[str, Any]
+    arguments: dict[str, Any]
     method: str | None = None
     path: str | None = None
     collection: str | None = None
@@ -40,7 +40,7 @@ class Rule:
     rng: random.Random = field(default_factory=random.Random)
 
     def matches(self, method: str, path: str, collection: str) -> bool:
-        """Whether the rule is about this call; `path` of a rule may hold `*`."""
+        """Return whether the rule applies to a request. Its `path` may contain `*`."""
         return (
             self.method in (None, method)
             and self.collection in (None, collection)
@@ -49,63 +49,65 @@ class Rule:
 
     @property
     def spent(self) -> bool:
-        """Whether it has fired as often as it may."""
+        """Whether the rule has reached its `count`."""
         return self.count is not None and self.fired >= self.count
 
     def fires(self) -> bool:
-        """Draws by the rule's own generator and counts a hit."""
+        """Decide whether the rule fires, using its own random generator, and count it if it does."""
         if self.spent or (self.share < 1 and self.rng.random() >= self.share):
             return False
         self.fired += 1
         return True
 
-    def shown(self) -> dict[str, Any]:
-        """The rule as it was put, with how often it fired."""
+    def as_json(self) -> dict[str, Any]:
+        """Return the rule as JSON, with the number of times that it has fired."""
         names = (*WHERE, *HOW_OFTEN)
         about = {name: getattr(self, name) for name in names if getattr(self, name) is not None}
-        told = {name: value for name, value in self.given.items() if value is not None}
-        return {"effect": self.effect, **about, **told, "fired": self.fired}
+        values = {name: value for name, value in self.arguments.items() if value is not None}
+        return {"effect": self.effect, **about, **values, "fired": self.fired}
 
 
 def parse_rule(row: dict[str, Any], effect: str, parameters: Mapping[str, Parameter]) -> Rule:
-    """A rule of a known effect; Refusal BAD_REQUEST that names what is allowed."""
+    """Parse a rule of a known effect, or raise `RequestRejected` with the allowed values."""
     allowed = ("effect", *WHERE, *HOW_OFTEN, *parameters)
     if unknown := set(row) - set(allowed):
         names = ", ".join(sorted(unknown))
-        raise wrong(f"Неизвестные поля правила «{effect}»: {names}; можно: {', '.join(sorted(allowed))}")
+        raise invalid_rule(
+            f"Неизвестные поля правила «{effect}»: {names}; можно: {', '.join(sorted(allowed))}"
+        )
     for name in WHERE:
         if not isinstance(row.get(name), str | None):
-            raise wrong(f"Поле «{name}» правила «{effect}»: нужна строка")
-    _check_number(row, effect, "share", row.get("share", 1), whole=False)
-    _check_number(row, effect, "count", row.get("count"), whole=True)
+            raise invalid_rule(f"Поле «{name}» правила «{effect}»: нужна строка")
+    _check_number(row, effect, "share", row.get("share", 1), integer=False)
+    _check_number(row, effect, "count", row.get("count"), integer=True)
     _check_number(
-        row, effect, "seed", abs(row["seed"]) if isinstance(row.get("seed"), int) else None, whole=True
+        row, effect, "seed", abs(row["seed"]) if isinstance(row.get("seed"), int) else None, integer=True
     )
-    given = {name: _given(row, effect, name, parameter) for name, parameter in parameters.items()}
-    rule = Rule(effect, given, **{name: row[name] for name in (*WHERE, *HOW_OFTEN) if name in row})
+    arguments = {name: _argument(row, effect, name, parameter) for name, parameter in parameters.items()}
+    rule = Rule(effect, arguments, **{name: row[name] for name in (*WHERE, *HOW_OFTEN) if name in row})
     rule.rng = random.Random(rule.seed)
     return rule
 
 
-def _check_number(row: dict[str, Any], effect: str, name: str, value: Any, *, whole: bool) -> None:
+def _check_number(row: dict[str, Any], effect: str, name: str, value: Any, *, integer: bool) -> None:
     if value is None and row.get(name) is None:
         return
-    kinds = int if whole else int | float
+    kinds = int if integer else int | float
     if isinstance(value, bool) or not isinstance(value, kinds) or value < 0:
-        raise wrong(
-            f"Поле «{name}» правила «{effect}»: нужно {'целое ' if whole else ''}число не меньше нуля"
+        raise invalid_rule(
+            f"Поле «{name}» правила «{effect}»: нужно {'целое ' if integer else ''}число не меньше нуля"
         )
 
 
-def _given(row: dict[str, Any], effect: str, name: str, parameter: Parameter) -> Any:
+def _argument(row: dict[str, Any], effect: str, name: str, parameter: Parameter) -> Any:
     value = row.get(name)
     if value is None and not parameter.required:
         return parameter.default
-    if not parameter.fits(value):
-        raise wrong(f"Поле «{name}» правила «{effect}»: нужно {parameter.expected}")
+    if not parameter.is_valid(value):
+        raise invalid_rule(f"Поле «{name}» правила «{effect}»: нужно {parameter.expected}")
     return value
 
 
-def wrong(text: str, field_name: str = "rules") -> RequestRejected:
-    """A rule that cannot be understood."""
+def invalid_rule(text: str, field_name: str = "rules") -> RequestRejected:
+    """Return the error for an invalid rule."""
     return RequestRejected(Reason.BAD_REQUEST, text, field_name, status=400)

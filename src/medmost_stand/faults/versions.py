@@ -1,4 +1,4 @@
-"""Wrong records and wrong versions: somebody else's, a restored backup's, a cache's."""
+"""Faults that return the wrong record or version, as a faulty cache or a restored backup would."""
 
 from __future__ import annotations
 
@@ -9,57 +9,58 @@ import orjson
 
 from medmost_stand.call import Call
 from medmost_stand.dialect import Body, at
-from medmost_stand.faults.twists import OPERATIONS, Reply, Twist
+from medmost_stand.faults.distortions import OPERATIONS, Distortion, Reply
 
 
 def etag(headers: dict[str, str], version: int) -> None:
-    """Puts another version where an answer has one."""
+    """Replace the ETag header, if there is one."""
     if "ETag" in headers:
         headers["ETag"] = f'"{version}"'
 
 
-class OtherPerson(Twist):
-    """In place of the record asked for stands one of another patient, whole, as from a cache with a wrong
-    key; in a page and in a webhook it is one of the records. With `keep_id` it comes under the id and version
-    of the record whose place it takes.
+class OtherPerson(Distortion):
+    """Return another patient's record, as a cache with a wrong key would.
+
+    In a page or webhook, one record is replaced. With `keep_id`, the replacement has the ID and version of
+    the original.
     """
 
     hooks = True
 
-    def touches(self, reply: Reply) -> bool:
+    def affects(self, reply: Reply) -> bool:
         read = reply.method in ("GET", None)
         return read and any(self._other(record) is not None for record in reply.records())
 
-    def show(self, reply: Reply) -> None:
-        meant = [record for record in reply.records() if self._other(record) is not None]
-        record = self.rule.rng.choice(meant)
+    def apply_to_response(self, reply: Reply) -> None:
+        candidates = [record for record in reply.records() if self._other(record) is not None]
+        record = self.rule.rng.choice(candidates)
         other = self._other(record)
-        if other is None:  # twenty draws met nobody else this time
+        if other is None:  # twenty random samples found no other patient
             return
-        kept = {name: record[name] for name in self.system.dialect.server_fields if name in record}
+        server_fields = {name: record[name] for name in self.system.dialect.server_fields if name in record}
         record.clear()
         record.update(other)
-        if self.rule.given["keep_id"]:
-            record.update(kept)
+        if self.rule.arguments["keep_id"]:
+            record.update(server_fields)
         elif reply.rows is None:
             etag(reply.headers, record[self.system.dialect.version_field])
 
     def _other(self, record: Body) -> Body | None:
-        """A live record of the same collection that belongs to somebody else."""
+        """Return an existing record of the same collection that belongs to another patient, or None."""
         shelf = self.system.shelves[self.collection]
         own = shelf.records.get(str(record.get("id")))
         if own is None or own.deleted or len(shelf) < 2:
             return None
-        whose = self._patient(own.fields())
+        patient = self._patient(own.fields())
         for _ in range(20):
-            found = shelf.sample(self.rule.rng)
+            candidate = shelf.sample(self.rule.rng)
             if (
-                found is not None
-                and found.id != own.id
-                and (whose is None or self._patient(found.fields()) != whose)
+                candidate is not None
+                and candidate.id != own.id
+                and (patient is None or self._patient(candidate.fields()) != patient)
             ):
-                shown: Body = orjson.loads(self.system.dialect.listed(found))
-                return shown
+                listed: Body = orjson.loads(self.system.dialect.listed(candidate))
+                return listed
         return None
 
     def _patient(self, body: Body) -> Any:
@@ -67,17 +68,15 @@ class OtherPerson(Twist):
         return at(body, policy)
 
 
-class VersionsBack(Twist):
-    """Every version is `by` lower than it was, as after a backup was restored;
-    an If-Match of a version shown is understood.
-    """
+class VersionsBack(Distortion):
+    """Lower every version by `by`, as after a restore. The lowered versions are accepted in If-Match."""
 
     hooks = True
 
-    def touches(self, reply: Reply) -> bool:
+    def affects(self, reply: Reply) -> bool:
         return any(self._lower(record) is not None for record in reply.records())
 
-    def show(self, reply: Reply) -> None:
+    def apply_to_response(self, reply: Reply) -> None:
         name = self.system.dialect.version_field
         for record in reply.records():
             lower = self._lower(record)
@@ -89,14 +88,14 @@ class VersionsBack(Twist):
     def call(self, call: Call) -> Call:
         request = call.request
         record = self.system.shelves[self.collection].records.get(request.match_info.get("id", ""))
-        given = request.headers.get("If-Match", "").strip('"')
-        if self.rule.spent or record is None or given != str(self._before(record.version)):
+        if_match = request.headers.get("If-Match", "").strip('"')
+        if self.rule.spent or record is None or if_match != str(self._before(record.version)):
             return call
         headers = request.headers.copy()
         headers["If-Match"] = f'"{record.version}"'
         return replace(call, request=request.clone(headers=headers))
 
-    def take_whole(self, body: Body) -> Body:
+    def apply_to_body(self, body: Body) -> Body:
         name = next((name for name in OPERATIONS if isinstance(body.get(name), list)), None)
         return body if name is None else body | {name: [self._operation(row) for row in body[name]]}
 
@@ -116,7 +115,7 @@ class VersionsBack(Twist):
         return row | {version: record.version}
 
     def _before(self, version: int) -> int:
-        by: int = self.rule.given["by"]
+        by: int = self.rule.arguments["by"]
         return max(1, version - by)
 
     def _lower(self, record: Body) -> int | None:
@@ -124,17 +123,15 @@ class VersionsBack(Twist):
         return self._before(version) if isinstance(version, int) and version > 1 else None
 
 
-class EtagStale(Twist):
-    """A record that is read shows the version before its last, in the body and as ETag:
-    a write under it is refused as outdated.
-    """
+class EtagStale(Distortion):
+    """Return the previous version number in the body and the ETag, so that a conditional write fails."""
 
     early = True
 
-    def meets(self, call: Call) -> bool:
+    def matches(self, call: Call) -> bool:
         return call.request.method == "GET" and "id" in call.request.match_info
 
-    def show(self, reply: Reply) -> None:
+    def apply_to_response(self, reply: Reply) -> None:
         name = self.system.dialect.version_field
         if reply.status < 400 and isinstance(reply.doc.get(name), int):
             reply.doc[name] -= 1

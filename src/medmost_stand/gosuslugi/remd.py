@@ -226,7 +226,7 @@ class DocumentRegister:
         uid_element = f"<e:localUid>{escape(uid)}</e:localUid>"
         request = f'<e:getDocumentFileRequest xmlns:e="{SERVICE}">{uid_element}</e:getDocumentFileRequest>'
         if "document-elsewhere" in rules:
-            await _send_callback(address, request, rules["document-elsewhere"].given["address"])
+            await _send_callback(address, request, rules["document-elsewhere"].arguments["address"])
         response = await _send_callback(address, request)
         if "document-file-twice" in rules:
             response = await _send_callback(address, request)
@@ -237,7 +237,7 @@ class DocumentRegister:
         )
         code, message = self._validate(card, file)
         if "document-refused" in rules:
-            code, message = rules["document-refused"].given["code"], "Отказ, заданный стенду"
+            code, message = rules["document-refused"].arguments["code"], "Отказ, заданный стенду"
         result = _error("c", code, message)
         if not code:
             number = self._register(card, uid, file, persist="document-lost" not in rules)
@@ -250,7 +250,7 @@ class DocumentRegister:
             f"<c:localUid>{escape(uid)}</c:localUid>"
         )
         if "document-late" in rules:
-            await asyncio.sleep(rules["document-late"].given["ms"] / 1000)
+            await asyncio.sleep(rules["document-late"].arguments["ms"] / 1000)
         for _ in range(0 if "document-silent" in rules else 2 if "document-twice" in rules else 1):
             await _send_callback(
                 address,

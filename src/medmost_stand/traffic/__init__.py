@@ -1,1 +1,1 @@
-"""Record and replay of masked traffic: real exchanges with a system as a file that holds nobody's data."""
+"""Recording and replay of a real system's traffic, with all personal data masked."""

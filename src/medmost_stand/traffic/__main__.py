@@ -1,6 +1,4 @@
-"""`python -m medmost_stand.traffic record|replay`:
-masked traffic of a real system to a file, and out of it.
-"""
+"""Record the masked traffic of a real system to a file, or replay it."""
 
 from __future__ import annotations
 
@@ -65,18 +63,18 @@ async def _serve(app: web.Application, host: str, port: int) -> None:
 
 
 def main() -> int:
-    """Exit codes: 0 stopped, 1 cannot start, 2 wrong use or no recording."""
+    """Return 0 after a normal stop, 1 if the server cannot start, or 2 for invalid arguments or files."""
     parser = _parser()
-    given = parser.parse_args()
+    args = parser.parse_args()
     try:
-        if given.command == "record":
-            app = Recorder(given.upstream, given.to, Mask(_key(given.key), frozenset(given.keep))).app()
+        if args.command == "record":
+            app = Recorder(args.upstream, args.to, Mask(_key(args.key), frozenset(args.keep))).app()
         else:
-            app = Replay(tape.read(given.file)).app()
+            app = Replay(tape.read(args.file)).app()
     except (OSError, tape.TapeError) as error:
         parser.error(str(error))
     try:
-        asyncio.run(_serve(app, given.host, given.port))
+        asyncio.run(_serve(app, args.host, args.port))
     except OSError as error:
         sys.stderr.write(f"не запустился: {error.strerror or error}\n")
         return 1

@@ -1,9 +1,9 @@
-"""Every personal value replaced by a made-up one of the same shape, the same one wherever it stands.
+"""Consistent replacement of personal values with fictional values of the same format.
 
-What stays is named here; everything else is masked, so a field nobody thought of does
-not leak. A replacement is drawn by a keyed function of the value itself (HMAC-SHA-256):
-without the key of the recording nothing leads back. Spellings of one value (a SNILS
-with dashes and without, a date in two orders) get spellings of one replacement.
+Everything that is not on an allowlist is masked, so an unexpected field cannot leak. Each replacement is
+derived from the value with HMAC-SHA-256 and cannot be reversed without the recording's key. Different formats
+of one value, such as a SNILS with and without dashes, produce the same replacement in the corresponding
+formats.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _KEPT_SHAPES = re.compile(
     | \d+(\.\d+){3,}                                # an OID
     | [0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}     # an opaque id
     | ep-[0-9a-f-]+
-    | \d{4}-\d\d-\d\dT\d\d:\d\d.*                   # a moment; a day alone is masked
+    | \d{4}-\d\d-\d\dT\d\d:\d\d.*                   # a timestamp; a date alone is masked
     | \d\d\.\d\d\.\d{4}\ \d\d:\d\d(:\d\d)?""",
     re.VERBOSE,
 )
@@ -43,18 +43,18 @@ _ISO_DAY, _RU_DAY = re.compile(r"(\d{4})-(\d\d)-(\d\d)"), re.compile(r"(\d\d)\.(
 _WORDS = re.compile(r"[^\W\d_]+")
 _ALPHABETS = ("абвгдежзиклмнопрстуфхцчшэюя", "abcdefghijklmnopqrstuvwxyz")
 _NUMBERS_FROM = 10**8
-"""Whole numbers from here on may name somebody (an account, an order, a phone)."""
+"""Integers of at least this size may identify a person, for example as an account ID or phone number."""
 
 
 class Mask:
-    """`key` is the recording's own secret; `kept` are further field names to leave as they are."""
+    """Masks values with the secret `key`. `kept` lists additional fields that are left unchanged."""
 
     def __init__(self, key: bytes, kept: frozenset[str] = frozenset()) -> None:
         self._key = key
         self._kept = _KEPT_NAMES | kept
 
     def document(self, value: Any, name: str = "") -> Any:
-        """A JSON value with everything personal replaced; `name` is the field it stands in."""
+        """Return a JSON value with all personal data replaced. `name` is the field that contains it."""
         if isinstance(value, dict) and value.keys() == {"name", "value"} and isinstance(value["name"], str):
             return {"name": value["name"], "value": self.document(value["value"], value["name"])}
         if isinstance(value, dict):
@@ -70,7 +70,7 @@ class Mask:
         return value
 
     def text(self, value: str, name: str = "") -> str:
-        """One string; secrets become `***`."""
+        """Mask a string. Secrets are replaced with `***`."""
         if _SECRETS.search(name) and value:
             return HIDDEN
         if name in self._kept or not value.strip() or _KEPT_SHAPES.fullmatch(value):
@@ -80,43 +80,43 @@ class Mask:
         for pattern, order in ((_ISO_DAY, (1, 2, 3)), (_RU_DAY, (3, 2, 1))):
             if found := pattern.fullmatch(value):
                 return self._day(value, *(int(found[group]) for group in order), russian=pattern is _RU_DAY)
-        if value[0] in "{[":  # the order API hands JSON over inside a string
+        if value[0] in "{[":  # the order API embeds JSON in a string
             with suppress(orjson.JSONDecodeError):
                 return orjson.dumps(self.document(orjson.loads(value), name)).decode()
-        return self._signs(value, phone=bool(_PHONES.search(name)) or value.startswith("+"))
+        return self._characters(value, phone=bool(_PHONES.search(name)) or value.startswith("+"))
 
-    def _signs(self, value: str, *, phone: bool) -> str:
+    def _characters(self, value: str, *, phone: bool) -> str:
         digits = "".join(filter(str.isdigit, value))
-        if len(digits) >= 6 and not any(sign.isalpha() for sign in value):
-            return self._laid_out(value, self._number(digits, phone=phone))
+        if len(digits) >= 6 and not any(char.isalpha() for char in value):
+            return self._with_digits(value, self._number(digits, phone=phone))
         scheme = re.match(r"https?://", value)
         head = scheme[0] if scheme else ""
         rest = _WORDS.sub(lambda word: self._word(word[0]), unicodedata.normalize("NFC", value[len(head) :]))
-        return head + (self._laid_out(rest, self._digits(digits)) if len(digits) >= 6 else rest)
+        return head + (self._with_digits(rest, self._digits(digits)) if len(digits) >= 6 else rest)
 
     # ------------------------------------------------------------ replacements
-    def _drawn(self, kind: str, value: str) -> int:
+    def _keyed_hash(self, kind: str, value: str) -> int:
         return int.from_bytes(hmac.digest(self._key, f"{kind}/{value}".encode(), "sha256"))
 
     def _word(self, word: str) -> str:
-        drawn, made = self._drawn("word", word.casefold()), []
-        for sign in word:
-            alphabet = _ALPHABETS[1] if sign.isascii() else _ALPHABETS[0]
-            drawn, place = divmod(drawn, len(alphabet))
-            made.append(alphabet[place].upper() if sign.isupper() else alphabet[place])
-            if drawn == 0:  # a word of more letters than one draw has
-                drawn = self._drawn("more", "".join(made))
-        return "".join(made)
+        digest, result = self._keyed_hash("word", word.casefold()), []
+        for char in word:
+            alphabet = _ALPHABETS[1] if char.isascii() else _ALPHABETS[0]
+            digest, index = divmod(digest, len(alphabet))
+            result.append(alphabet[index].upper() if char.isupper() else alphabet[index])
+            if digest == 0:  # the word is too long for one digest
+                digest = self._keyed_hash("more", "".join(result))
+        return "".join(result)
 
     def _digits(self, digits: str) -> str:
-        """As many other digits; the first is not a zero that a number would lose."""
+        """Return the same number of other digits, without introducing a leading zero."""
         sign, digits = ("-", digits[1:]) if digits.startswith("-") else ("", digits)
         count = len(digits)
-        made = f"{self._drawn('digits', digits) % 10**count:0{count}d}"
-        return sign + (made if made[0] != "0" or digits[0] == "0" else "1" + made[1:])
+        result = f"{self._keyed_hash('digits', digits) % 10**count:0{count}d}"
+        return sign + (result if result[0] != "0" or digits[0] == "0" else "1" + result[1:])
 
     def _number(self, digits: str, *, phone: bool) -> str:
-        """A phone keeps its country, a SNILS and a policy number that were valid stay so."""
+        """Mask a number, preserving a phone's country code and valid SNILS and policy check digits."""
         if len(digits) == 11 and phone:
             return digits[0] + self._digits(digits[1:])
         if len(digits) == 11 and digits[9:] == snils_check(digits[:9]):
@@ -131,22 +131,22 @@ class Mask:
         try:
             known = date(year, month, day)
         except ValueError:
-            return self._laid_out(value, self._digits("".join(filter(str.isdigit, value))))
-        made = known + timedelta(days=self._drawn("day", known.isoformat()) % 599 - 300 or 300)
-        return f"{made:%d.%m.%Y}" if russian else made.isoformat()
+            return self._with_digits(value, self._digits("".join(filter(str.isdigit, value))))
+        result = known + timedelta(days=self._keyed_hash("day", known.isoformat()) % 599 - 300 or 300)
+        return f"{result:%d.%m.%Y}" if russian else result.isoformat()
 
     @staticmethod
-    def _laid_out(value: str, digits: str) -> str:
+    def _with_digits(value: str, digits: str) -> str:
         left = iter(digits)
-        return "".join(next(left) if sign.isdigit() else sign for sign in value)
+        return "".join(next(left) if char.isdigit() else char for char in value)
 
 
 def snils_check(digits: str) -> str:
-    """The two check digits of a SNILS."""
-    return f"{sum(int(digit) * (9 - place) for place, digit in enumerate(digits)) % 101 % 100:02d}"
+    """Return the two check digits of a SNILS."""
+    return f"{sum(int(digit) * (9 - index) for index, digit in enumerate(digits)) % 101 % 100:02d}"
 
 
 def luhn_check(digits: str) -> str:
-    """The check digit of an ENP."""
-    doubled = [int(digit) * (2 - place % 2) for place, digit in enumerate(reversed(digits))]
+    """Return the check digit of a policy number (ЕНП)."""
+    doubled = [int(digit) * (2 - index % 2) for index, digit in enumerate(reversed(digits))]
     return str(-sum(part // 10 + part % 10 for part in doubled) % 10)

@@ -1,4 +1,4 @@
-"""A proxy in front of a real system: passes calls on unchanged and writes them down masked."""
+"""A proxy that forwards requests to a real system unchanged and records them with masking."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ _HOP = frozenset(
     """connection keep-alive proxy-authenticate proxy-authorization te trailer transfer-encoding upgrade host
     content-length content-encoding accept-encoding""".split()
 )
-"""Headers of one hop (RFC 9110 §7.6.1), and those that the proxy's own client sets."""
-LARGEST = 64 * 1024 * 1024
+"""Hop-by-hop headers (RFC 9110 §7.6.1), and the headers that the proxy's HTTP client sets."""
+MAX_BODY_BYTES = 64 * 1024 * 1024
 
 
 class Recorder:
-    """`upstream` is the real address.
+    """A recording proxy for the system at the URL `upstream`.
 
-    The file is appended to after each answer; it never holds what is not masked.
+    Each exchange is masked and then appended to the file. Unmasked data is never written.
     """
 
     def __init__(self, upstream: str, path: Path, mask: Mask, system: str = "") -> None:
@@ -36,9 +36,9 @@ class Recorder:
         self._system = system or str(urlsplit(upstream).port or "")
 
     def app(self) -> web.Application:
-        """Serves every address of the upstream."""
-        app = web.Application(client_max_size=LARGEST)
-        app.router.add_route("*", "/{path:.*}", self._pass_on)
+        """Return an application that forwards all paths."""
+        app = web.Application(client_max_size=MAX_BODY_BYTES)
+        app.router.add_route("*", "/{path:.*}", self._forward)
         app.on_startup.append(self._open)
         app.on_cleanup.append(self._close)
         return app
@@ -53,7 +53,7 @@ class Recorder:
         if self._session is not None:
             await self._session.close()
 
-    async def _pass_on(self, request: web.Request) -> web.Response:
+    async def _forward(self, request: web.Request) -> web.Response:
         if self._session is None:
             raise web.HTTPServiceUnavailable
         body = await request.read()
@@ -61,16 +61,20 @@ class Recorder:
         target = self._upstream + request.raw_path
         async with self._session.request(
             request.method, target, data=body or None, headers=headers, allow_redirects=False
-        ) as answer:
-            whole = await answer.read()
-            given = {name: value for name, value in answer.headers.items() if name.lower() not in _HOP}
-            status = answer.status
+        ) as response:
+            content = await response.read()
+            response_headers = {
+                name: value for name, value in response.headers.items() if name.lower() not in _HOP
+            }
+            status = response.status
         path, _, query = request.raw_path.partition("?")
-        exchange = tape.masked(self._mask, request.method, path, query, headers, body, status, given, whole)
+        exchange = tape.masked(
+            self._mask, request.method, path, query, headers, body, status, response_headers, content
+        )
         async with self._lock:
             await asyncio.to_thread(self._append, tape.line(exchange))
         self.recorded += 1
-        return web.Response(status=status, headers=given, body=whole)
+        return web.Response(status=status, headers=response_headers, body=content)
 
     def _append(self, line: bytes) -> None:
         with self._path.open("ab") as file:

@@ -1,10 +1,11 @@
-"""A recording as a stand: answers calls with what was answered to the likest call of the recording.
+"""A server that replays the response of the most similar recorded request.
 
-A call is met by method, path and the names of its query; of several recorded ones
-that share most of query and body is taken, unused ones first, so that what was asked
-twice is told in its order and the last answer is told again. What the recorded call
-said of itself and the answer repeated (an origin id) is repeated of the present call.
-A record that was never read by itself is answered as a list or a write has shown it.
+Requests are matched by method, path and query parameter names. Among the matches, the one that shares the
+most query and body values is chosen, and unused ones are preferred. Repeated requests therefore receive their
+responses in the recorded order, and then the last response again.
+
+If a recorded response echoed a value of its request, such as an origin ID, the replayed response echoes the
+current value. A record that was never fetched by ID is taken from a list or write response.
 """
 
 from __future__ import annotations
@@ -27,75 +28,80 @@ _Key = tuple[str, str, tuple[str, ...]]
 
 
 @dataclass(slots=True)
-class _Kept:
+class _Recorded:
     exchange: Exchange
     leaves: set[tuple[str, Any]]
     used: int = 0
 
 
 class Replay:
-    """`missed` names the calls that nothing was recorded for; they are answered 501."""
+    """Replays a recording. Requests without a match receive the status 501 and are listed in `missed`."""
 
     def __init__(self, exchanges: Sequence[Exchange]) -> None:
-        self._kept: dict[_Key, list[_Kept]] = defaultdict(list)
-        for one in exchanges:
-            self._kept[_key(one.method, one.path, one.query)].append(
-                _Kept(one, _all_leaves(one.query, one.body))
+        self._recorded: dict[_Key, list[_Recorded]] = defaultdict(list)
+        for item in exchanges:
+            self._recorded[_key(item.method, item.path, item.query)].append(
+                _Recorded(item, _all_leaves(item.query, item.body))
             )
         self.answered = 0
         self.missed: list[str] = []
 
     def app(self) -> web.Application:
-        """Serves the recorded addresses, and `GET /stand/replay`: what was asked for so far."""
+        """Return an application that serves the recording, and its statistics at `GET /stand/replay`."""
         app = web.Application(client_max_size=64 * 1024 * 1024)
         app.router.add_get("/stand/replay", self._report)
         app.router.add_route("*", "/{path:.*}", self._serve)
         return app
 
     async def _report(self, _: web.Request) -> web.Response:
-        told = {"answered": self.answered, "missed": self.missed}
-        return web.Response(body=orjson.dumps(told), content_type="application/json")
+        payload = {"answered": self.answered, "missed": self.missed}
+        return web.Response(body=orjson.dumps(payload), content_type="application/json")
 
     async def _serve(self, request: web.Request) -> web.Response:
         raw, _, text = request.raw_path.partition("?")
         path, query = public_path(raw, None), public_query(text, None)
         body = _parsed(await request.read())
         key = _key(request.method, path, query)
-        if key not in self._kept and request.method == "GET" and (record := self._shown(path)) is not None:
+        if (
+            key not in self._recorded
+            and request.method == "GET"
+            and (record := self._find_record(path)) is not None
+        ):
             self.answered += 1
             return web.Response(body=orjson.dumps(record), content_type="application/json")
-        if key not in self._kept:
+        if key not in self._recorded:
             self.missed.append(f"{request.method} {path}")
-            told = {"code": "not_recorded", "message": f"В записи нет ответа на {request.method} {path}"}
-            return web.Response(status=501, body=orjson.dumps(told), content_type="application/json")
+            payload = {"code": "not_recorded", "message": f"В записи нет ответа на {request.method} {path}"}
+            return web.Response(status=501, body=orjson.dumps(payload), content_type="application/json")
         self.answered += 1
-        kept = self._likest(self._kept[key], _all_leaves(query, body))
-        kept.used += 1
-        return _answer(kept.exchange, body)
+        match = self._best_match(self._recorded[key], _all_leaves(query, body))
+        match.used += 1
+        return _response(match.exchange, body)
 
-    def _shown(self, path: str) -> dict[str, Any] | None:
-        """Returns a record as the answers about its collection have it; None where none does."""
+    def _find_record(self, path: str) -> dict[str, Any] | None:
+        """Find a record in the recorded responses of its collection, or return None."""
         collection, _, ref = path.rpartition("/")
-        answers = (
-            one.exchange.answer
-            for (_, at, _), recorded in self._kept.items()
+        responses = (
+            item.exchange.answer
+            for (_, at, _), recorded in self._recorded.items()
             if at == collection or at.startswith(f"{collection}/")
-            for one in recorded
+            for item in recorded
         )
         return next(
-            (one for answer in answers for one in _objects(answer) if str(one.get("id")) == ref), None
+            (item for answer in responses for item in _objects(answer) if str(item.get("id")) == ref), None
         )
 
     @staticmethod
-    def _likest(recorded: list[_Kept], asked: set[tuple[str, Any]]) -> _Kept:
+    def _best_match(recorded: list[_Recorded], current: set[tuple[str, Any]]) -> _Recorded:
         last = recorded[-1]
         return max(
-            recorded, key=lambda one: (len(one.leaves & asked), -one.used, one is last and one.used > 0)
+            recorded,
+            key=lambda item: (len(item.leaves & current), -item.used, item is last and item.used > 0),
         )
 
 
 def _objects(value: Any) -> Iterator[dict[str, Any]]:
-    """Yields every object inside an answer."""
+    """Yield every object in a JSON value."""
     if isinstance(value, dict):
         yield value
     for inner in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
@@ -118,8 +124,8 @@ def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
         for name, inner in value.items():
             yield from _leaves(inner, f"{path}/{name}")
     elif isinstance(value, list):
-        for place, inner in enumerate(value):
-            yield from _leaves(inner, f"{path}/{place}")
+        for index, inner in enumerate(value):
+            yield from _leaves(inner, f"{path}/{index}")
     else:
         yield path, value
 
@@ -128,7 +134,7 @@ def _all_leaves(query: Sequence[tuple[str, str]], body: Any) -> set[tuple[str, A
     return {(f"?{name}", value) for name, value in query} | set(_leaves(body))
 
 
-def _answer(exchange: Exchange, body: Any) -> web.Response:
+def _response(exchange: Exchange, body: Any) -> web.Response:
     headers = {name: value for name, value in exchange.answer_headers.items() if name != "content-type"}
     if "location" in headers:
         headers["location"] = quote(urlsplit(headers["location"]).path)
@@ -145,19 +151,19 @@ def _answer(exchange: Exchange, body: Any) -> web.Response:
     )
 
 
-def _echoed(answer: Any, recorded: dict[str, Any], asked: dict[str, Any]) -> Any:
-    """What the answer repeats of the recorded call, it repeats of this one."""
+def _echoed(answer: Any, recorded: dict[str, Any], current: dict[str, Any]) -> Any:
+    """Replace the values that the response echoed from the recorded request with the current ones."""
     if not isinstance(answer, dict):
         return answer
     for path, old in recorded.items():
-        new, name = asked.get(path, old), path.removeprefix("/")
+        new, name = current.get(path, old), path.removeprefix("/")
         if new != old and "/" not in name and answer.get(name) == old:
             answer[name] = new
     return answer
 
 
 def token(life: int | None) -> str:
-    """A made-up token that lives from now on: a JWT where a JWT was recorded. Its signature is none."""
+    """Return an unsigned JWT that is valid from now on, for `life` seconds or one hour."""
     now = int(time.time())
     claims = {"iat": now, "nbf": now, "exp": now + (life or 3600), "iss": "replay"}
     parts = (orjson.dumps({"alg": "none", "typ": "JWT"}), orjson.dumps(claims), b"replay")

@@ -1,4 +1,4 @@
-"""The file of a recording: JSON lines, a head and then one masked exchange a line, as they were answered."""
+"""The recording format: JSON Lines, with a header and then one masked exchange per line."""
 
 from __future__ import annotations
 
@@ -19,15 +19,12 @@ _HEADERS = ("etag", "location", "retry-after", "if-match", "content-type", "x-en
 
 
 class TapeError(ValueError):
-    """The file is no recording; the text names file and line."""
+    """Raised if a file is not a valid recording. The message includes the file name and line."""
 
 
 @dataclass(frozen=True, slots=True)
 class Exchange:
-    """One call and its answer.
-
-    `query` and `path` are as sent but for what is masked; a body that is no JSON is kept as its length only.
-    """
+    """A masked request and its response. A body that is not JSON is stored only as its length."""
 
     method: str
     path: str
@@ -43,35 +40,35 @@ def masked(
     mask: Mask, method: str, path: str, query: str, headers: dict[str, str], body: bytes, status: int,
     answer_headers: dict[str, str], answer: bytes,
 ) -> Exchange:  # fmt: skip
-    """An exchange as it may be written down."""
+    """Return a masked exchange that is safe to store."""
     return Exchange(
         method,
         public_path(path, mask),
         public_query(query, mask),
-        _kept(headers),
+        _recorded_headers(headers),
         _document(body, mask),
         status,
-        _kept(answer_headers),
-        _answer(answer, mask),
+        _recorded_headers(answer_headers),
+        _response_body(answer, mask),
     )
 
 
 def public_path(path: str, mask: Mask | None) -> str:
-    """Without the API key that ЕСИА's address holds; a segment that is more than an id is masked."""
+    """Hide the API key in an ЕСИА path, and mask the segments that may contain personal data."""
     steps = unquote(path).split("/")
-    shown = []
-    for place, step in enumerate(steps):
-        if place and steps[place - 1] == "ext-app":
-            shown.append(HIDDEN)
+    result = []
+    for index, step in enumerate(steps):
+        if index and steps[index - 1] == "ext-app":
+            result.append(HIDDEN)
         elif mask is not None and (sum(map(str.isdigit, step)) == len(step) >= 11 or not step.isascii()):
-            shown.append(mask.text(step))
+            result.append(mask.text(step))
         else:
-            shown.append(step)
-    return "/".join(shown)
+            result.append(step)
+    return "/".join(result)
 
 
 def public_query(query: str, mask: Mask | None) -> list[tuple[str, str]]:
-    """The parameters in order; without a mask only the secrets are taken out."""
+    """Return the masked query parameters in order. If `mask` is None, only secrets are hidden."""
     hidden = mask or Mask(b"", frozenset(name for name, _ in parse_qsl(query)))
     return [
         (name, HIDDEN if name == "code" else hidden.text(value, name))  # an OAuth code opens a session
@@ -79,7 +76,7 @@ def public_query(query: str, mask: Mask | None) -> list[tuple[str, str]]:
     ]
 
 
-def _kept(headers: dict[str, str]) -> dict[str, str]:
+def _recorded_headers(headers: dict[str, str]) -> dict[str, str]:
     return {name.lower(): value for name, value in headers.items() if name.lower() in _HEADERS}
 
 
@@ -92,19 +89,19 @@ def _document(body: bytes, mask: Mask) -> Any:
         return {"$bytes": len(body)}
 
 
-def _answer(body: bytes, mask: Mask) -> Any:
-    """Tokens are not kept at all, only how long they live: replay makes them anew."""
+def _response_body(body: bytes, mask: Mask) -> Any:
+    """Mask a response body. Tokens are replaced by their lifetime, from which the replay creates new ones."""
     document = _document(body, mask)
     if isinstance(document, dict):
         raw = orjson.loads(body)
         for name in TOKENS:
             if isinstance(raw.get(name), str):
-                document[name] = {"$token": _life(raw[name])}
+                document[name] = {"$token": _lifetime(raw[name])}
     return document
 
 
-def _life(token: str) -> int | None:
-    """Seconds from iat to exp of a JWT; None of any other token."""
+def _lifetime(token: str) -> int | None:
+    """Return the lifetime of a JWT in seconds, or None for any other token."""
     try:
         claims = orjson.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
         return int(claims["exp"] - claims.get("iat", claims["exp"] - 3600))
@@ -113,17 +110,17 @@ def _life(token: str) -> int | None:
 
 
 def head(system: str) -> bytes:
-    """The first line."""
+    """Return the header line."""
     return orjson.dumps({"tape": FORMAT, "system": system, "masked": True}) + b"\n"
 
 
 def line(exchange: Exchange) -> bytes:
-    """One further line."""
+    """Return the line for an exchange."""
     return orjson.dumps(asdict(exchange)) + b"\n"
 
 
 def read(path: Path) -> list[Exchange]:
-    """All exchanges of a file; TapeError names the line that is none."""
+    """Return all exchanges in a file, or raise `TapeError` for the first invalid line."""
     rows = path.read_bytes().splitlines()
     if not rows or _row(path, 1, rows[0]).get("tape") != FORMAT:
         raise TapeError(f"{path.name}:1: это не запись обмена формата {FORMAT}")

@@ -1,4 +1,4 @@
-"""Where the seeded values of an added collection come from: `make:` of its fields."""
+"""Value generators for added collections, selected by the `make` keyword of a field."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from medmost_stand.world.model import MOSCOW, Citizen
 
 
 @dataclass(frozen=True, slots=True)
-class Draw:
-    """What one record is made of: whose it is, where it was made, its number in the collection."""
+class Inputs:
+    """The inputs for generating one record. `number` is its position in the collection."""
 
     rng: Random
     citizen: Citizen
@@ -23,26 +23,26 @@ class Draw:
     today: date
 
 
-Make = Callable[[Draw], Any]
-_PLAIN: Mapping[str, Make] = {
-    "patient": lambda draw: draw.citizen.policy_number,
-    "clinic": lambda draw: draw.desk.schedule["organization_oid"],
-    "doctor": lambda draw: draw.desk.schedule["doctor_snils"],
-    "doctor_name": lambda draw: draw.desk.doctor_fio,
+Generator = Callable[[Inputs], Any]
+_PLAIN: Mapping[str, Generator] = {
+    "patient": lambda inputs: inputs.citizen.policy_number,
+    "clinic": lambda inputs: inputs.desk.schedule["organization_oid"],
+    "doctor": lambda inputs: inputs.desk.schedule["doctor_snils"],
+    "doctor_name": lambda inputs: inputs.desk.doctor_fio,
 }
 _WITH_VALUE = ("serial", "one_of", "number", "days_ago", "days_ahead", "constant")
 NAMES = (*_PLAIN, *_WITH_VALUE)
 
 
-def maker(given: Any, kind: str) -> tuple[Make, bool]:
-    """The maker a file asks for and whether its values never repeat; ValueError says what is expected."""
-    if isinstance(given, str) and given in _PLAIN:
-        return _PLAIN[given], False
-    if not isinstance(given, Mapping) or len(given) != 1 or (name := next(iter(given))) not in _WITH_VALUE:
+def parse_generator(spec: Any, kind: str) -> tuple[Generator, bool]:
+    """Return the generator for a `make` value and whether its values are unique, or raise ValueError."""
+    if isinstance(spec, str) and spec in _PLAIN:
+        return _PLAIN[spec], False
+    if not isinstance(spec, Mapping) or len(spec) != 1 or (name := next(iter(spec))) not in _WITH_VALUE:
         raise ValueError(
             f"нужно одно из: {', '.join(_PLAIN)}, или отображение с одним из: {', '.join(_WITH_VALUE)}"
         )
-    value = given[name]
+    value = spec[name]
     if name == "serial":
         return _serial(value), True
     if name == "one_of":
@@ -54,32 +54,32 @@ def maker(given: Any, kind: str) -> tuple[Make, bool]:
     return _days(value, kind, 1 if name == "days_ahead" else -1), False
 
 
-def _serial(value: Any) -> Make:
+def _serial(value: Any) -> Generator:
     try:
         if not isinstance(value, str) or value.format(1) == value.format(2):
             raise ValueError(value)
     except (ValueError, IndexError, KeyError):
         raise ValueError("serial: нужна строка с местом для номера, например «77Р-{:07d}»") from None
-    return lambda draw: value.format(draw.number)
+    return lambda inputs: value.format(inputs.number)
 
 
-def _one_of(value: Any) -> Make:
+def _one_of(value: Any) -> Generator:
     if not isinstance(value, list) or not value:
         raise ValueError("one_of: нужен непустой список")
-    return lambda draw: draw.rng.choice(value)
+    return lambda inputs: inputs.rng.choice(value)
 
 
-def _number(value: Any, kind: str) -> Make:
-    bounds = [one for one in value if isinstance(one, int | float)] if isinstance(value, list) else []
+def _number(value: Any, kind: str) -> Generator:
+    bounds = [bound for bound in value if isinstance(bound, int | float)] if isinstance(value, list) else []
     if len(bounds) != 2 or len(value) != 2 or bounds[0] > bounds[1]:
         raise ValueError("number: нужен список из двух чисел, от и до")
     low, high = bounds
     if kind == "integer":
-        return lambda draw: draw.rng.randint(int(low), int(high))
-    return lambda draw: round(draw.rng.uniform(low, high), 2)
+        return lambda inputs: inputs.rng.randint(int(low), int(high))
+    return lambda inputs: round(inputs.rng.uniform(low, high), 2)
 
 
-def _days(value: Any, kind: str, sign: int) -> Make:
+def _days(value: Any, kind: str, sign: int) -> Generator:
     if (
         not isinstance(value, list)
         or len(value) != 2
@@ -88,10 +88,10 @@ def _days(value: Any, kind: str, sign: int) -> Make:
         raise ValueError("days_ago и days_ahead: нужен список из двух целых чисел, от и до, не меньше нуля")
     low, high = sorted(value)
 
-    def day(draw: Draw) -> date | datetime:
-        found = draw.today + sign * timedelta(days=draw.rng.randint(low, high))
+    def day(inputs: Inputs) -> date | datetime:
+        result = inputs.today + sign * timedelta(days=inputs.rng.randint(low, high))
         if kind == "date":
-            return found
-        return datetime.combine(found, time(draw.rng.randrange(8, 20), draw.rng.randrange(60)), MOSCOW)
+            return result
+        return datetime.combine(result, time(inputs.rng.randrange(8, 20), inputs.rng.randrange(60)), MOSCOW)
 
     return day

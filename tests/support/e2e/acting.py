@@ -1,6 +1,4 @@
-"""What people do at the two systems in tests of flows:
-book, cancel, enter an analysis, give a vaccination.
-"""
+"""User actions in the simulated systems, such as booking a visit or entering a lab result."""
 
 from __future__ import annotations
 
@@ -16,14 +14,14 @@ from support.field_tables import MOSCOW
 
 @dataclass(frozen=True)
 class Hour:
-    """A time that both systems show as free, with the schedule it belongs to."""
+    """A slot that is free in both systems, and its schedule."""
 
-    slot: Body  # as EMIAS shows it
-    schedule: Body  # as EMIAS shows it
+    slot: Body  # in the EMIAS format
+    schedule: Body  # in the EMIAS format
     starts_at: datetime
 
     def at_gosuslugi(self, policy_number: str, **more: Any) -> Body:
-        """A citizen's booking of this hour."""
+        """Return a citizen's booking of this slot."""
         doctor = self.schedule["doctor"]
         return {
             "Номер полиса": policy_number,
@@ -41,7 +39,7 @@ class Hour:
         }
 
     def at_emias(self, policy_number: str, **more: Any) -> Body:
-        """The registry's booking of this hour."""
+        """Return the front desk's booking of this slot."""
         return {
             "policyNumber": policy_number,
             "lpuOid": self.schedule["lpuOid"],
@@ -62,14 +60,12 @@ def _dashed(snils: str) -> str:
 
 
 def plain(record: Body) -> Body:
-    """A record without what its system alone writes: what a person's form would send."""
+    """Return a record without its metadata fields, as a user would submit it."""
     return {name: value for name, value in record.items() if name not in STAMPS}
 
 
 async def free_hours(systems: Systems, count: int) -> list[Hour]:
-    """Hours of the days after tomorrow, one per schedule and hour,
-    free at both systems and open to citizens.
-    """
+    """Return slots that start in more than a day, are free in both systems and allow self-booking."""
     schedules = {one["scheduleId"]: one for one in (await systems.export("emias", "schedules")).values()}
     shown = await systems.export("gosuslugi", "slots")
     free = {
@@ -98,7 +94,7 @@ async def free_hours(systems: Systems, count: int) -> list[Hour]:
 def analysis(
     policy_number: str, organization_oid: str, title: str = "Определение витамина D в крови"
 ) -> Body:
-    """A laboratory document as EMIAS' own screen sends it."""
+    """Return a lab result as an EMIAS user would submit it."""
     taken_at = datetime.now(MOSCOW).replace(microsecond=0, second=0)
     return {
         "documentId": str(uuid.uuid4()),
@@ -126,7 +122,7 @@ def analysis(
 
 
 def vaccination(policy_number: str, organization_oid: str, vaccine: str = "Ультрикс Квадри") -> Body:
-    """Today's vaccination as EMIAS' own screen sends it."""
+    """Return today's vaccination as an EMIAS user would submit it."""
     return {
         "policyNumber": policy_number,
         "infectionName": "Грипп",
@@ -140,7 +136,7 @@ def vaccination(policy_number: str, organization_oid: str, vaccine: str = "Ул�
 
 
 async def cabinet_page(systems: Systems, login: str, page: str = "/cabinet/health") -> str:
-    """What a citizen reads on a page of the cabinet after logging in through ЕСИА's pages."""
+    """Sign in through ESIA and return the text of a page of the citizen's personal account."""
     async with new_session() as session:
         shown = await Visitor(systems.urls["gosuslugi"], session).enter(login, page)
     assert (shown.status, shown.path) == (200, page), shown.text[:3000]
@@ -148,7 +144,7 @@ async def cabinet_page(systems: Systems, login: str, page: str = "/cabinet/healt
 
 
 async def at_other(systems: Systems, system: str, collection: str, **equal: Any) -> Body | None:
-    """The newest live record of a system with these fields (dots go into nested objects)."""
+    """Return the newest live record with the given field values. A dotted name refers to a nested field."""
     for record in reversed((await systems.export(system, collection)).values()):
         if all(_value(record, path) == value for path, value in equal.items()) and "deletedAt" not in record:
             return record
@@ -163,7 +159,7 @@ def _value(record: Body, path: str) -> Any:
 
 
 async def settled(running: Running, within: float = 60.0) -> Body:
-    """Waits until every kind of both systems was read whole and all that followed is delivered."""
+    """Wait until every kind has been read from both systems and the resulting writes are delivered."""
 
     async def whole() -> Body | None:
         told = await running.status()
@@ -171,11 +167,11 @@ async def settled(running: Running, within: float = 60.0) -> Body:
         moving = sum(number for state, number in told["deliveries"].items() if state != "dead")
         return None if unread or moving else told
 
-    return await until(whole, "both systems read whole and level", within)
+    return await until(whole, "the first synchronization", within)
 
 
 async def policies_at_both(systems: Systems, count: int) -> list[tuple[str, str, str]]:
-    """Policies in force with a phone, level at both: (number, Gosuslugi id, EMIAS id)."""
+    """Return active policies with a phone that both systems have, as (number, Gosuslugi ID, EMIAS ID)."""
     here = {
         one["policyNumber"]: one["id"]
         for one in (await systems.export("emias", "policies")).values()
@@ -194,9 +190,7 @@ async def policies_at_both(systems: Systems, count: int) -> list[tuple[str, str,
 
 
 async def webhooks_arrive(systems: Systems) -> None:
-    """Changes a policy at each system until the other shows it:
-    from then on both ends send their webhooks.
-    """
+    """Verify that both systems send webhooks, by changing a policy in each and waiting for the other."""
     number, there, here = (await policies_at_both(systems, 1))[0]
     email = f"{uuid.uuid4().hex[:12]}@post.example"
     await systems.change("gosuslugi", "policies", there, **{"Электронная почта": email})
@@ -212,7 +206,7 @@ async def webhooks_arrive(systems: Systems) -> None:
 
 
 async def ok(systems: Systems, *arguments: str, code: int = 0, **environ: str) -> Any:
-    """A command that must end with `code`; its JSON, or its text where it prints none."""
+    """Run a command, assert that it exits with `code`, and return its output, parsed if it is JSON."""
     ran = await command(systems, *arguments, **environ)
     assert ran.code == code, f"medmost {' '.join(arguments)}: {ran}"
     return ran.json() if ran.out.lstrip().startswith(("{", "[")) else ran.out

@@ -1,6 +1,6 @@
-"""What is left between two systems beyond what was planted, and what nobody may do twice.
+"""Checks that the systems are in sync, except for planted differences, and that no write was duplicated.
 
-Judged by the exports and the stand's book of effects alone.
+They use only the simulator's exports and write log, not medmost's own reports.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ from support.e2e.processes import COLLECTIONS, SYSTEMS, Body, Patience, Running,
 from support.field_tables import KEYS, read
 
 OWNER = {"gosuslugi": "Номер полиса", "emias": "policyNumber"}
-"""Where a personal record names its patient, at the head of the exported line."""
+"""The top-level field that contains the policy number of a personal record."""
 MARK = {"gosuslugi": "внешнийИд", "emias": "originId"}
 PERSONAL = ("visits", "results", "vaccinations", "requests")
 ENDED = (4, 5)
-"""Places of «Отменена» and «Отклонена»: such a visit has given its natural key up."""
+"""The indexes of the statuses «Отменена» and «Отклонена». Such a visit releases its natural key."""
 
 
 async def exports(systems: Systems) -> dict[str, dict[str, dict[str, Body]]]:
-    """system -> collection -> wire id -> record; tombstones too."""
+    """Return all records, including tombstones, by system, collection and ID."""
     return {
         system: {collection: await systems.export(system, collection) for collection in COLLECTIONS}
         for system in SYSTEMS
@@ -31,10 +31,11 @@ async def exports(systems: Systems) -> dict[str, dict[str, dict[str, Body]]]:
 
 
 async def unlevel(systems: Systems, linked: Collection[str]) -> list[str]:
-    """A line for each record that is not as it should be; [] when only the planted sets stay apart.
+    """Return a description of each unexpected difference between the systems.
 
-    Right as it is: a visit that EMIAS refused and Gosuslugi shows as rejected; at EMIAS a personal record of
-    a policy that is not in `linked`. Such a record at Gosuslugi is a finding, planted foreign ones excepted.
+    Three differences are expected: planted ones, a visit that EMIAS rejected and Gosuslugi marks as rejected,
+    and a personal record in EMIAS whose policy is not in `linked`. An unlinked personal record in Gosuslugi
+    is an error unless it was planted.
     """
     there = await exports(systems)
     planted = {system: await systems.planted(system) for system in SYSTEMS}
@@ -72,7 +73,7 @@ def _strangers(system: str, collection: str, records: dict[str, Body], linked: C
 
 
 def _moved_on(there: dict[str, dict[str, dict[str, Body]]], collection: str) -> set[str]:
-    """Visits that EMIAS moved: the record that followed stands for both."""
+    """Return the visits that EMIAS rescheduled. Each is represented by its replacement."""
     records = there["emias"][collection]
     return {ref for ref, body in records.items() if body.get("movedTo") in records}
 
@@ -80,16 +81,17 @@ def _moved_on(there: dict[str, dict[str, dict[str, Body]]], collection: str) -> 
 async def comes_level(
     systems: Systems, running: Running, linked: Collection[str], within: float = 60.0
 ) -> float:
-    """Waits until nothing is under way and the exports agree. Returns the seconds that it took.
+    """Wait until no work is pending and the exports match, and return the elapsed seconds.
 
-    AssertionError names what is left when nothing has got on `within` so many seconds.
+    Raises:
+        AssertionError: There was no progress for `within` seconds.
     """
     began, patience = time.monotonic(), Patience(within)
     while True:
         status = await running.status()
         behind = {kind: counts["behind"] for kind, counts in status["kinds"].items() if counts["behind"]}
         moving = sum(status["deliveries"].values()) + sum(behind.values())
-        await asyncio.sleep(0.3)  # an export of everything is not for every glance
+        await asyncio.sleep(0.3)  # a full export is expensive
         apart = [] if moving else await unlevel(systems, linked)
         if not moving and not apart:
             return time.monotonic() - began
@@ -101,10 +103,10 @@ async def comes_level(
 
 
 async def doubled(systems: Systems) -> list[str]:
-    """Every sign of a write that took effect twice; [] when there is none.
+    """Return a description of each write that was applied twice.
 
-    One effect per idempotency key, one create per origin mark,
-    one live record per natural key of what medmost made.
+    An idempotency key must have one write, an origin ID must have one record, and a record that medmost
+    created must be the only live record with its natural key.
     """
     found: list[str] = []
     there = await exports(systems)
@@ -122,7 +124,7 @@ async def doubled(systems: Systems) -> list[str]:
                 str(one["id"]) for one in ours if one["collection"] == collection and one["method"] == "POST"
             }
             found += [
-                f"{system} {collection}: {', '.join(sorted(refs))} are one thing"
+                f"{system} {collection}: {', '.join(sorted(refs))} are duplicates"
                 for refs in _same_key(system, collection, there[system][collection])
                 if refs & made
             ]
@@ -130,7 +132,7 @@ async def doubled(systems: Systems) -> list[str]:
 
 
 def _same_key(system: str, collection: str, records: dict[str, Body]) -> Iterable[set[str]]:
-    """Live records that share a natural key, visits that have given theirs up left out."""
+    """Return the groups of live records that share a natural key, ignoring canceled and rejected visits."""
     by_key: defaultdict[tuple[object, ...], set[str]] = defaultdict(set)
     for ref, body in records.items():
         if any(name in body for name in DELETED):

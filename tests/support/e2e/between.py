@@ -1,4 +1,4 @@
-"""Something between medmost and a system that passes everything on, except what a test has it spoil."""
+"""A proxy between medmost and a system. Tests can replace responses or edit the records in them."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ Edit = Callable[[Body], Body]
 
 @dataclass
 class Canned:
-    """An answer given in place of the system's; the request never reaches it."""
+    """A fixed response. A matching request is not forwarded to the system."""
 
     method: str
-    path: str  # as in a shell, `/api/v1/policies/*`
+    path: str  # a glob pattern, such as `/api/v1/policies/*`
     status: int
     body: bytes
     content_type: str = "application/json"
@@ -35,25 +35,25 @@ class Canned:
 
 @dataclass
 class Between:
-    """`url` is what medmost is told; `edits` change records on their way to it, by their id."""
+    """A proxy at `url`. `edits` maps a record ID to a function that modifies the record in responses."""
 
     url: str
     target: str
     canned: list[Canned] = field(default_factory=list)
     edits: dict[str, Edit] = field(default_factory=dict)
     asked: list[tuple[str, str]] = field(default_factory=list)
-    urls: list[str] = field(default_factory=list)  # as they came, query and all
+    urls: list[str] = field(default_factory=list)  # as received, including the query string
 
     def answer(
         self, method: str, path: str, status: int, body: Any, content_type: str = "application/json"
     ) -> Canned:
-        """From now on such calls get this answer. `body`: bytes, or what is sent as JSON."""
+        """Return this response to all matching requests. `body` is encoded as JSON unless it is bytes."""
         raw = body if isinstance(body, bytes) else orjson.dumps(body)
         self.canned.append(Canned(method, path, status, raw, content_type))
         return self.canned[-1]
 
     def mend(self) -> None:
-        """Nothing is spoiled any more."""
+        """Remove all fixed responses and edits."""
         self.canned.clear()
         self.edits.clear()
 
@@ -77,7 +77,7 @@ class Between:
 
 
 async def _read(answer: aiohttp.ClientResponse) -> tuple[bytes, bool]:
-    """What came, and whether that was all of it."""
+    """Return the received body and whether it is complete."""
     came = bytearray()
     try:
         async for part in answer.content.iter_any():
@@ -90,7 +90,7 @@ async def _read(answer: aiohttp.ClientResponse) -> tuple[bytes, bool]:
 async def _cut(
     request: web.Request, raw: bytes, promised: int, headers: dict[str, str]
 ) -> web.StreamResponse:
-    """A truncated answer stays truncated: less than was promised, then the connection ends."""
+    """Forward a truncated response: send fewer bytes than Content-Length, and close the connection."""
     answer = web.StreamResponse(headers=headers)
     answer.content_length = promised
     await answer.prepare(request)
@@ -102,7 +102,7 @@ async def _cut(
 
 @asynccontextmanager
 async def between(target: str) -> AsyncIterator[Between]:
-    """Serves on a free port until the block ends."""
+    """Run the proxy on a free port for the duration of the block."""
     async with aiohttp.ClientSession(
         timeout=aiohttp.ClientTimeout(total=60), auto_decompress=True
     ) as session:

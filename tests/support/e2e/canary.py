@@ -1,6 +1,4 @@
-"""Somebody whose every value is found nowhere else,
-and a search that finds such a value however it is written.
-"""
+"""A patient with unique values, and a search that finds these values in any format or encoding."""
 
 from __future__ import annotations
 
@@ -13,12 +11,12 @@ from urllib.parse import quote, quote_plus
 import orjson
 
 LAST_LETTERS = 3
-"""Base64 mixes the ends of a value with what stands beside it: so many characters there prove nothing."""
+"""The number of Base64 characters at each end of a value that depend on the adjacent bytes."""
 
 
 @dataclass(frozen=True)
 class Canary:
-    """Every value in the spelling of EMIAS; `spellings` gives the others."""
+    """The patient's values in the EMIAS format. `spellings` returns the other formats."""
 
     policy_number: str = "7777860872482131"
     oid: str = "1009988776"
@@ -46,7 +44,7 @@ class Canary:
     wrong_dose: str = "дозасемечек"
 
     def spellings(self) -> dict[str, list[str]]:
-        """Each value as either system writes it, and as a careless program might."""
+        """Return each value in the formats of both systems and in likely normalized forms."""
         return {field.name: _spellings(field.name, str(getattr(self, field.name))) for field in fields(self)}
 
 
@@ -75,7 +73,7 @@ def _spellings(name: str, value: str) -> list[str]:
 
 
 def forms(text: str) -> Iterator[tuple[str, bytes]]:
-    """A text in every writing that is searched for: (its name, the bytes)."""
+    """Yield the name and the bytes of each encoding of `text` that is searched for."""
     raw = text.encode()
     yield "UTF-8", raw
     yield "UTF-16LE", text.encode("utf-16-le")
@@ -95,7 +93,7 @@ def forms(text: str) -> Iterator[tuple[str, bytes]]:
 
 
 def traces(canary: Canary, where: bytes) -> list[str]:
-    """Every value of the canary that stands in these bytes, with the writing it was found in."""
+    """Return the name and encoding of each canary value that occurs in `where`."""
     low = where.lower()
     found = []
     for name, spellings in canary.spellings().items():
@@ -108,7 +106,7 @@ def traces(canary: Canary, where: bytes) -> list[str]:
 
 
 def traces_in_folder(canary: Canary, folder: Path) -> list[str]:
-    """The same for every file under a folder."""
+    """Return the traces in every file under a directory."""
     return [
         f"{file.name}: {one}"
         for file in sorted(folder.rglob("*"))

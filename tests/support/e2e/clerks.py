@@ -1,6 +1,4 @@
-"""Clerks who enter each policy at both systems and slip as often as they are told to;
-they judge what is found.
-"""
+"""Simulated clerks who enter each policy in both systems, make typos, and review the reported differences."""
 
 from __future__ import annotations
 
@@ -13,7 +11,7 @@ from typing import Any
 from support.e2e.acting import ok
 from support.e2e.processes import SYSTEMS, Body, Systems, command, until
 
-SLIPS: dict[str, dict[str, Body]] = {  # what a tired clerk types, by field: at one side and at the other
+SLIPS: dict[str, dict[str, Body]] = {  # the mistyped value by field and system
     "phone": {"gosuslugi": {"Телефон": "+7(910)0000000"}, "emias": {"phone": "+79100000000"}},
     "birth_date": {"gosuslugi": {"Дата рождения": "12.03.1985"}, "emias": {"birthDate": "1985-03-12"}},
     "first_name": {"gosuslugi": {"Имя": "Алина"}, "emias": {"firstName": "Алина"}},
@@ -30,11 +28,11 @@ fields:
 sample:
   gosuslugi: {Пол: Женский}
 """
-"""An overlay that loads and is wrong: only people who enter the same record at both sides show it."""
+"""An overlay that is valid but wrong. Only double entry can reveal the mistake."""
 
 
 def policy(number: str) -> dict[str, Body]:
-    """The same policy as the people of each system enter it."""
+    """Return the same policy as the users of each system enter it."""
     return {
         "gosuslugi": {
             "Номер полиса": number, "Вид полиса": "Полис ОМС единого образца", "Фамилия": "Воробьёва",
@@ -50,7 +48,7 @@ def policy(number: str) -> dict[str, Body]:
 
 
 async def shows(systems: Systems, *arguments: str, fits: Callable[[Any], bool], within: float = 120.0) -> Any:
-    """Gives a command again and again until what it prints as JSON is as wanted; that."""
+    """Repeat a command until its JSON output satisfies `fits`, and return that output."""
     said: Any = None
 
     async def look() -> bool:
@@ -59,18 +57,18 @@ async def shows(systems: Systems, *arguments: str, fits: Callable[[Any], bool], 
         said = ran.json() if ran.out else ran.err
         if ran.out and fits(said):
             return True
-        await asyncio.sleep(1)  # each look is a process of its own
+        await asyncio.sleep(1)  # each attempt starts a process
         return False
 
     try:
         await until(look, f"medmost {' '.join(arguments)}", within)
     except AssertionError as error:
-        raise AssertionError(f"{error}; it says {said}") from None
+        raise AssertionError(f"{error}; last output: {said}") from None
     return said
 
 
 class Clerks:
-    """`planted` is what they know of mistakes: end of the policy's number -> field, and who was wrong."""
+    """The clerks. `planted` maps the last digits of a policy number to the wrong field and its source."""
 
     def __init__(self, systems: Systems, seed: int) -> None:
         self.systems, self.chance = systems, random.Random(seed)
@@ -78,11 +76,12 @@ class Clerks:
         self._next = seed % 1000 * 10_000
 
     async def enter(self, many: int, *, slips: int = 0, wrong_field: str = "", asking: bool = False) -> None:
-        """`slips` of them with a mistake at one side; `wrong_field`:
-        medmost maps this one wrongly at present.
+        """Enter `many` policies in both systems.
 
-        `asking`: medmost carries a share by itself by now;
-        a policy that it says is of that share is left to it.
+        Args:
+            slips: The number of policies that have a typo in one system.
+            wrong_field: A field that medmost currently maps incorrectly.
+            asking: Skip the policy numbers that medmost already synchronizes in a partial rollout.
         """
         erring = set(self.chance.sample(range(many), slips))
         for place in range(many):
@@ -104,11 +103,11 @@ class Clerks:
         return f"77564108{self._next:08}"
 
     async def judge(self) -> None:
-        """Every mistake is on the list, and nothing else; each is answered for."""
+        """Wait until exactly the planted mistakes are listed, and record a verdict for each."""
         wanted = {end: [field] for end, (field, _) in self.planted.items()}
 
         def found(told: Any) -> bool:
-            """An entry that was late on a slow machine is put right by itself."""
+            """On a slow machine, a late entry may be listed temporarily."""
             return {row["key"][-4:]: row["fields"] for row in told["rows"]} == wanted
 
         rows = (await shows(self.systems, "entries", "list", "--limit", "500", "--json", fits=found))["rows"]

@@ -1,4 +1,4 @@
-"""Both systems side by side, as a person with the field mapping in hand would compare their exports."""
+"""Compare the exports of both systems independently of medmost's mappings."""
 
 from __future__ import annotations
 
@@ -10,22 +10,22 @@ from support.field_tables import KEYS, Fields, read
 
 DELETED = ("deletedAt", "удалено")
 REJECTED = 5
-"""Place of «Отклонена» among the words of a visit's status."""
+"""The index of the visit status «Отклонена»."""
 
 
 @dataclass
 class Apart:
-    """How one collection differs between the two systems; wire ids throughout."""
+    """The differences in one collection between the two systems, by record ID."""
 
     only: dict[str, set[str]] = field(default_factory=lambda: {"gosuslugi": set(), "emias": set()})
     unreadable: dict[str, set[str]] = field(default_factory=lambda: {"gosuslugi": set(), "emias": set()})
-    rejected: set[str] = field(default_factory=set)  # at Gosuslugi alone, and level so
+    rejected: set[str] = field(default_factory=set)  # only in Gosuslugi, as expected
     differing: dict[tuple[str, str], list[str]] = field(default_factory=dict)  # (Gosuslugi, EMIAS) -> fields
     equal: int = 0
 
 
 def compare(collection: str, gosuslugi: Mapping[str, Body], emias: Mapping[str, Body]) -> Apart:
-    """Records meet by natural key; where several share one (a visit booked anew), equal ones meet first."""
+    """Match records by natural key. If several share a key (a repeated booking), match equal ones first."""
     found = Apart()
     there = _by_key("gosuslugi", collection, gosuslugi, found)
     here = _by_key("emias", collection, emias, found)
@@ -66,7 +66,7 @@ def _by_key(
 
 
 async def compare_all(systems: Systems) -> dict[str, Apart]:
-    """Every collection of both systems as they are now."""
+    """Compare the current contents of every collection."""
     return {
         collection: compare(
             collection,

@@ -1,7 +1,7 @@
-"""SIGKILLs of `medmost run` between the stand's Gosuslugi and a FHIR server that nobody here wrote.
+"""Kill `medmost run` while it synchronizes the simulated Gosuslugi with a third-party FHIR server.
 
-People change policies at both sides meanwhile; both sides' own books count what arrived: each change once.
-For a longer run: make fhir ARGS="--server hapi --kills 100 --people 150 --seed 7"
+Users change policies in both systems, and each system's own history must show each change exactly once.
+For a longer run, use `make fhir ARGS="--server hapi --kills 100 --people 150 --seed 7"`.
 """
 
 from __future__ import annotations
@@ -38,13 +38,13 @@ from support.e2e.processes import (
 OMS = "https://fhir.ru/ig/core/systems/oms"
 MARK = "urn:medmost:origin"
 ROUND = 20
-"""Kills between two looks at what arrived: each needs two policies of its own."""
+"""The maximum number of kills between two verifications. Each kill needs two policies of its own."""
 FAST = {"MEDMOST_POLL__MIN": "1", "MEDMOST_POLL__MAX": "1"}
 
 
 @dataclass
 class Toll:
-    """What a run came to."""
+    """The counts and errors of a run."""
 
     kills: int = 0
     changes: int = 0
@@ -61,10 +61,10 @@ class Toll:
 
 
 class Clinic:
-    """The clinic's side, looked at and changed as its own people do it."""
+    """A client that reads and edits the FHIR server as the clinic's staff would."""
 
     def __init__(self, session: aiohttp.ClientSession, url: str) -> None:
-        """`session` must not accept answers that the server remembers."""
+        """`session` must request uncached responses."""
         self._session, self._url = session, url
 
     async def _call(self, method: str, path: str, body: Body | None = None) -> Body:
@@ -89,12 +89,12 @@ class Clinic:
         await self._call("PUT", f"Patient/{patient['id']}", patient)
 
     async def emails(self, policy: str) -> list[str]:
-        """Every e-mail address that the patient has had, version by version, the newest first."""
+        """Return the patient's email address in each version of the resource, newest first."""
         versions = await self.rows(f"Patient/{(await self.patient(policy))['id']}/_history")
         return [email_of(version) for version in versions]
 
     async def marks(self) -> list[str]:
-        """Our mark in each record that medmost has made there."""
+        """Return the origin ID of each resource that medmost created."""
         made: dict[str, Body] = {}
         for kind in ("Patient", "Appointment"):
             start = 0
@@ -110,7 +110,7 @@ def email_of(patient: Body) -> str:
 
 
 def stands_in(systems: Systems, server: str, url: str) -> None:
-    """Puts the server in the place of EMIAS in the configuration that the stand has written."""
+    """Replace EMIAS with the FHIR server in the generated configuration."""
     if server == "medplum":
         (systems.folder / "systems").mkdir()
         shutil.copyfile(Path(__file__).with_name("medplum.yaml"), systems.folder / "systems" / "medplum.yaml")
@@ -120,7 +120,7 @@ def stands_in(systems: Systems, server: str, url: str) -> None:
 
 
 async def untroubled(systems: Systems, linked: list[Body]) -> dict[str, str]:
-    """Policy number -> id at Gosuslugi, of linked people whose policy is as it should be at both sides."""
+    """Return the Gosuslugi ID of each linked, active and synchronized policy, by policy number."""
     told = (await command(systems, "status", "--json")).json()["kinds"]["policy"]["named"]
     troubled = {one["gosuslugi"] for rows in told.values() for one in rows}
     numbers = {one["policy_number"] for one in linked}
@@ -133,7 +133,7 @@ async def untroubled(systems: Systems, linked: list[Body]) -> dict[str, str]:
 
 
 class Round:
-    """Some kills, two changes before each, and what must have come of them."""
+    """A series of kills with two edits before each, and the checks of their outcome."""
 
     def __init__(self, systems: Systems, clinic: Clinic, policies: dict[str, str], number: int) -> None:
         self._systems, self._clinic, self._policies, self._number = systems, clinic, policies, number
@@ -142,7 +142,7 @@ class Round:
         self._before = 0
 
     async def kill(self, kills: int, chance: random.Random, log: Path) -> None:
-        """Changes a policy at each side before each start, and kills medmost soon after it."""
+        """Repeatedly change a policy in each system, start medmost and kill it shortly afterward."""
         self._before = await self._systems.last_effect("gosuslugi")
         chosen = chance.sample(sorted(self._policies), 2 * kills)
         environ = {**os.environ, "MEDMOST_CONFIG": str(self._systems.folder), **FAST}
@@ -160,7 +160,7 @@ class Round:
             await process.kill()
 
     async def written(self) -> Counter[Any]:
-        """How often medmost wrote each policy at Gosuslugi since the round began."""
+        """Return how many times medmost wrote each Gosuslugi policy during this round."""
         effects = await self._systems.effects("gosuslugi", self._before, client="medmost")
         return Counter(one["id"] for one in effects if one["collection"] == "policies")
 
@@ -170,7 +170,7 @@ class Round:
         return there == list(self.emails.values()) and set(await self.written()) == wanted
 
     async def troubles(self) -> list[str]:
-        """Changes that did not arrive just once."""
+        """Return a description of each change that was not written exactly once."""
         twice = [
             f"{ref} was written {times} times" for ref, times in (await self.written()).items() if times != 1
         ]
@@ -181,7 +181,7 @@ class Round:
 
 
 async def play(folder: Path, server: str, url: str, *, people: int, kills: int, seed: int) -> Toll:
-    """Fills the server, brings both sides level, then kills medmost so often. The server has to be empty."""
+    """Fill the empty server, synchronize both systems, and then kill medmost `kills` times."""
     toll, chance, began = Toll(), random.Random(seed), time.monotonic()
     await fill(url, people, seed)
     fresh = {"Cache-Control": "no-cache"}

@@ -1,4 +1,4 @@
-"""КУ ФЭР as a client over HTTP: what it asks a running medmost, and what EMIAS has afterwards."""
+"""An HTTP client that calls medmost as the hub (КУ ФЭР) does, and helpers that inspect EMIAS."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ BY_HUB = {f"MEDMOST_SYSTEMS__GOSUSLUGI__CHANNELS__{kind}": "fer" for kind in KIN
 
 
 class Hub:
-    """Calls medmost as КУ ФЭР does."""
+    """A client that calls medmost as the hub does."""
 
     def __init__(self, running: Running) -> None:
         self._running = running
@@ -30,7 +30,7 @@ class Hub:
             return etree.fromstring(await answer.read())
 
     async def free_times(self) -> list[str]:
-        """Walks the steps of a booking to a doctor with free times."""
+        """Follow the booking steps until a doctor has free slots, and return the slots."""
         clinics = (await self.call("GetMOInfoExtended")).findall(".//{*}MO_OID")
         for clinic in clinics:
             posts = (await self.call("GetServicePostSpecsInfo", f"<MO_Id>{clinic.text}</MO_Id>")).iter(
@@ -45,11 +45,11 @@ class Hub:
                     return [
                         slot.text for slot in (await self.call("GetScheduleInfo", one)).iter("{*}Slot_Id")
                     ]
-        raise AssertionError("nowhere is a free time")
+        raise AssertionError("no doctor has a free slot")
 
 
 async def patient(systems: Systems) -> str:
-    """A citizen of the stand with a policy at EMIAS, as the hub names one."""
+    """Return the hub's XML for a citizen who has an active policy in EMIAS."""
     policies = (await systems.export("emias", "policies")).values()
     one = next(one for one in policies if one.get("status") == "ACTIVE" and one.get("firstName"))
     names = {

@@ -1,8 +1,8 @@
-"""Two medmost processes answer КУ ФЭР over one PostgreSQL state, and are killed while citizens book.
+"""Kill two workers that share a PostgreSQL database while citizens book through the hub (КУ ФЭР).
 
-`make booking ARGS="--workers 300 --seed N"` plays 300 seconds of it. The hub repeats its calls, makes them at
-both processes at once and hangs up; EMIAS is slow, refuses, or loses requests and answers. After quiet "yes"
-means booked, "no" leaves nothing, and an hour has one patient.
+The hub retries its calls, sends them to both workers at once and disconnects. EMIAS is slow, rejects requests
+or loses them. After the faults stop, a confirmed booking must exist, a rejected one must not, and no slot may
+have two patients. For a longer run, use `make booking ARGS="--workers 300 --seed N"`.
 """
 
 from __future__ import annotations
@@ -44,14 +44,14 @@ ROLES = ("poll,deliver,schedule,audit,notify,console", "poll,deliver,schedule,re
 PEOPLE, HOURS, CITIZENS = 6, 10, 12
 QUIET_SECONDS = 120.0
 Heard = Literal["yes", "no", "nothing"]
-"""What the hub hears of a call; "nothing" where the process died and nobody repeated the call."""
+"""The response that the hub receives. It is "nothing" if the worker died and the call was not retried."""
 
 
 @dataclass
 class Story:
-    """What the hub was told, and what is wrong with the end."""
+    """The responses that the hub received, and the errors found at the end."""
 
-    told: dict[tuple[str, str], str] = field(default_factory=dict)  # policy number and time -> the last word
+    told: dict[tuple[str, str], str] = field(default_factory=dict)  # the last response by policy and slot
     bookings: dict[tuple[str, str], str] = field(default_factory=dict)
     calls: Counter[str] = field(default_factory=Counter)
     slowest: float = 0.0
@@ -66,9 +66,9 @@ class Story:
         )
 
 
-# ---------------------------------------------------------------- medmost
+# medmost
 class Worker:
-    """A `medmost worker` that answers the hub at a port of its own."""
+    """A `medmost worker` process that serves the hub on its own port."""
 
     def __init__(self, systems: Systems, number: int, environ: dict[str, str]) -> None:
         port = free_port()
@@ -92,7 +92,7 @@ class Worker:
 
 @asynccontextmanager
 async def workers(systems: Systems, **environ: str) -> AsyncIterator[list[Worker]]:
-    """Two processes over the state that `systems.environ` names."""
+    """Start two workers with the database that is configured in `systems.environ`."""
     both = [Worker(systems, number, environ) for number in range(len(ROLES))]
     try:
         for one in both:
@@ -104,7 +104,7 @@ async def workers(systems: Systems, **environ: str) -> AsyncIterator[list[Worker
                 await one.process.stop()
 
 
-# ---------------------------------------------------------------- the hub
+# The hub
 SOAP = "http://schemas.xmlsoap.org/soap/envelope/"
 
 
@@ -113,15 +113,15 @@ def enveloped(body: str) -> str:
 
 
 class NoAnswer(Exception):
-    """The connection broke, or could not be made."""
+    """The connection failed or was interrupted."""
 
 
 async def call(
     worker: Worker, method: str, fields: str, session: str, patience: float | None = None
 ) -> etree._Element | None:
-    """Makes one call. None where the hub hangs up after `patience` without a whole answer.
+    """Make one call. Return None if the hub disconnects after `patience` seconds without a full response.
 
-    It hangs up by closing its half of the connection, and reads on: an answer that was on its way is heard.
+    The hub only half-closes the connection, so it still receives a response that was already in transit.
     """
     body = f'<{method}Request xmlns="{V2}"><Session_ID>{session}</Session_ID>{fields}</{method}Request>'
     content = enveloped(body).encode()
@@ -155,7 +155,7 @@ async def call(
 
 
 class ToldBack:
-    """Takes what medmost tells the hub of visits."""
+    """A fake hub endpoint that receives medmost's notifications about visits."""
 
     def __init__(self) -> None:
         self.ended: set[str] = set()
@@ -181,9 +181,9 @@ class ToldBack:
         return web.Response(text=whole, content_type="text/xml")
 
 
-# ---------------------------------------------------------------- a story
+# Scenario
 class Play:
-    """Citizens who book and cancel at both processes, and what goes wrong meanwhile."""
+    """A scenario in which citizens book and cancel through both workers during faults and kills."""
 
     def __init__(self, systems: Systems, both: list[Worker], seed: int, told_back: ToldBack) -> None:
         self.systems, self.both, self.told_back = systems, both, told_back
@@ -223,7 +223,7 @@ class Play:
         return bool(self._times or await self._free_times())
 
     async def _free_times(self) -> list[str]:
-        """Walks the steps of a booking to a doctor with enough free times."""
+        """Follow the booking steps until a doctor has enough free slots, and return the slots."""
         await self._know_patients()
         worker, session = self.both[0], next(iter(self._patients), "")
         if not session or not await self._knows(worker, session):
@@ -265,12 +265,12 @@ class Play:
         return answer is not None and bool(answer.findtext(".//{*}Patient_Id"))
 
     async def _introduce(self) -> None:
-        """Keeps the first patients whom medmost knows; a session is named by its patient."""
+        """Keep the first patients that medmost recognizes. A policy number serves as the session ID."""
         known = [one for one in sorted(self._patients)[: 3 * PEOPLE] if await self._knows(self.both[1], one)]
         self._patients = {one: self._patients[one] for one in known[:PEOPLE]}
 
     async def _kills(self, end: float) -> None:
-        """Kills either process in the middle of its work, and starts it again."""
+        """Repeatedly kill a random worker and restart it."""
         while time.monotonic() + 2 < end:
             await asyncio.sleep(self.chance.uniform(1, 4))
             worker = self.chance.choice(self.both)
@@ -293,7 +293,7 @@ class Play:
                 self._busy.discard((who, slot))
 
     async def _books(self, who: str, slot: str) -> None:
-        """Books a time, now and then by two calls at once."""
+        """Book a slot, sometimes with two concurrent calls."""
         fields = f"<Slot_Id>{slot}</Slot_Id>"
         times = self.chance.choice([1, 1, 1, 2])
         heard = await asyncio.gather(*(self._asks("CreateAppointment", fields, who) for _ in range(times)))
@@ -303,7 +303,7 @@ class Play:
             self.story.wrong.append(f"one booking has the numbers {numbers}")
         if numbers:
             self.story.told[who, slot], self.story.bookings[who, slot] = "yes", numbers.pop()
-        elif self.story.told.get((who, slot), "no") in ("no", "cancelled"):  # else the former booking stands
+        elif self.story.told.get((who, slot), "no") in ("no", "cancelled"):  # otherwise it stays booked
             self.story.told[who, slot] = "nothing" if ("nothing", "") in heard else "no"
 
     async def _cancels(self, who: str, slot: str) -> None:
@@ -319,7 +319,7 @@ class Play:
         self.story.calls.update(f"{act}: {word}" for word, _ in heard)
 
     async def _asks(self, method: str, fields: str, who: str) -> tuple[Heard, str]:
-        """Makes a call, and repeats it where its process dies, as the hub does for a citizen who waits."""
+        """Make a call and retry it if the worker dies, as the hub does while the citizen waits."""
         patience = self.chance.choice([None] * 6 + [0.0, 0.1, 0.4])
         for _ in range(self.chance.choice([1, 10, 10])):
             ready = [worker for worker in self.both if worker.ready]
@@ -340,7 +340,7 @@ class Play:
             return "no", answer.findtext(".//{*}errorCode") or ""
         return "nothing", ""
 
-    # ------------------------------------------------------------ the verdict
+    # Verification
     async def _right(self) -> bool:
         return not await self._wrong()
 
@@ -375,7 +375,7 @@ def _seconds(moment: str) -> int:
 
 
 async def play(systems: Systems, seconds: float, seed: int) -> Story:
-    """Plays so many seconds between a stand and two processes over the state in `systems.environ`."""
+    """Run the scenario for `seconds` with the database that is configured in `systems.environ`."""
     told_back = ToldBack()
     async with told_back.served() as url:
         hub = {"MEDMOST_SYSTEMS__GOSUSLUGI__FER__HUB_URL": url}
@@ -384,7 +384,7 @@ async def play(systems: Systems, seconds: float, seed: int) -> Story:
 
 
 def main(seconds: float, seed: int, *, tell: bool) -> int:
-    """Plays it with a stand and a PostgreSQL of its own. `tell`: prints each call of a wrong story."""
+    """Run the scenario with its own simulator and PostgreSQL. `tell` prints the calls after a failure."""
 
     async def run(url: str) -> Story:
         with tempfile.TemporaryDirectory() as folder:

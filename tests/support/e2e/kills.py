@@ -1,6 +1,6 @@
-"""SIGKILLs of `medmost run` while people act at both systems and answers come late or not at all.
+"""Kill `medmost run` repeatedly while users edit both systems and responses are delayed or lost.
 
-`make chaos` runs it for longer: python -m support.e2e.kills --kills 200 --seconds 600 --seed 7
+For a longer run, use `make chaos`, or `python -m support.e2e.kills --kills 200 --seconds 600 --seed 7`.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from support.e2e.processes import (
 
 DELAY_MS = 200
 ON_THE_WIRE = 0.9 * DELAY_MS / 1000
-"""A write that took effect so many seconds ago or less has no answer yet."""
+"""The time in seconds after a write is applied during which its response is certainly still pending."""
 WRITES = {"gosuslugi": "/api/exchange/v1/*", "emias": "/api/v1/*"}
 SETTINGS = {"MEDMOST_POLL__MIN": "3", "MEDMOST_POLL__MAX": "3", "MEDMOST_DELIVER__DEADLINE": "3"}
 LEVEL_SECONDS = 60.0
@@ -42,7 +42,7 @@ LEVEL_SECONDS = 60.0
 
 @dataclass
 class Toll:
-    """What a run came to."""
+    """The counts and errors of a run."""
 
     kills: int = 0
     on_the_wire: int = 0
@@ -63,9 +63,9 @@ class Toll:
         )
 
 
-# ---------------------------------------------------------------- what goes wrong
+# Faults
 async def spoil(systems: Systems, seed: int) -> None:
-    """Every answer to a write comes late, and of each five one never comes though the write took effect."""
+    """Delay the response to every write, and lose one response in five after the write is applied."""
     for system in SYSTEMS:
         one = {"path": WRITES[system], "seed": seed}
         late: list[Body] = [
@@ -79,7 +79,7 @@ async def spoil(systems: Systems, seed: int) -> None:
 
 
 class Wire:
-    """Writes of medmost that took effect and are not answered yet, seen from the book of effects."""
+    """A monitor of the simulator's write log that detects writes whose response is still pending."""
 
     def __init__(self, systems: Systems) -> None:
         self._systems = systems
@@ -87,7 +87,7 @@ class Wire:
         self._at = 0.0
 
     async def look(self) -> bool:
-        """Whether there is one now."""
+        """Return whether a write is in flight."""
         for system in SYSTEMS:
             for one in await self._systems.effects(system, self._last[system]):
                 self._last[system] = int(one["n"])
@@ -99,7 +99,7 @@ class Wire:
         return 0 <= moment - self._at < ON_THE_WIRE
 
     async def busy(self, within: float) -> None:
-        """Returns as soon as there is one, or when time is over."""
+        """Wait until a write is in flight or the timeout expires."""
         deadline = time.monotonic() + within
         while not await self.look() and time.monotonic() < deadline:
             await asyncio.sleep(0.01)
@@ -108,7 +108,7 @@ class Wire:
 async def kill_once(
     systems: Systems, process: Process, wire: Wire, chance: random.Random, toll: Toll
 ) -> None:
-    """Starts medmost and kills it: at a moment drawn by chance, or with a write on the wire."""
+    """Start medmost and kill it, alternately at a random time and while a write is in flight."""
     await process.start()
     if toll.kills % 2:
         await asyncio.sleep(chance.uniform(0.05, 1.6))
@@ -124,10 +124,10 @@ async def kill_once(
     toll.on_the_wire += wire.at(moment)
 
 
-# ---------------------------------------------------------------- acts whose outcome we know
+# Traceable edits
 @dataclass
 class Witness:
-    """One act with a value that nobody else would enter, and where it must be seen in the end."""
+    """An edit with a unique value, and the record that must eventually contain it."""
 
     system: str
     collection: str
@@ -140,7 +140,7 @@ class Witness:
 async def bear_witness(
     systems: Systems, linked: list[str], chance: random.Random, seen: list[Witness]
 ) -> None:
-    """Until cancelled: an e-mail address at Gosuslugi, a finding at EMIAS, by turns."""
+    """Alternately change an email address in Gosuslugi and add a result in EMIAS, until canceled."""
     planted = [(await systems.planted("gosuslugi"))["policies"], (await systems.planted("emias"))["results"]]
     taken = {ref for sets in planted for ref in (*sets["conflict"], *sets["invalid"])}
     while True:
@@ -171,7 +171,7 @@ async def bear_witness(
 
 
 async def forgotten(systems: Systems, seen: list[Witness]) -> tuple[int, list[str]]:
-    """How many values were followed to both systems, and those that are not where they should be."""
+    """Return the number of edits that were verified, and a description of each lost or duplicated edit."""
     policies = {system: (await systems.export(system, "policies")).values() for system in SYSTEMS}
     results = (await systems.export("gosuslugi", "results")).values()
     emails = {
@@ -186,7 +186,7 @@ async def forgotten(systems: Systems, seen: list[Witness]) -> tuple[int, list[st
     followed, lost = 0, []
     for one in seen:
         if later.get((one.system, one.ref), 0) > one.version:
-            continue  # a person changed the record again: what counts is that
+            continue  # a later edit has replaced the value
         followed += 1
         if one.collection == "policies":
             wrong = [system for system in SYSTEMS if emails[system].get(one.key) != one.value]
@@ -198,12 +198,11 @@ async def forgotten(systems: Systems, seen: list[Witness]) -> tuple[int, list[st
     return followed, lost
 
 
-# ---------------------------------------------------------------- the whole
+# Scenario
 async def run_kills(systems: Systems, *, kills: int, seconds: float, seed: int) -> Toll:
-    """At least `kills` kills, `seconds` of them, and as many values to follow; then all must come level.
+    """Kill medmost repeatedly, then stop the faults and user activity, and verify convergence.
 
-    Faults and life end before that. A busy machine writes fewer values in the same time:
-    it goes on for longer.
+    The run continues until it has `kills` kills and as many traceable edits, and `seconds` have passed.
     """
     began, toll, chance, wire = time.monotonic(), Toll(), random.Random(seed), Wire(systems)
     linked = [str(one["policy_number"]) for one in await link_everyone(systems)]

@@ -1,4 +1,4 @@
-"""A stand where nobody is registered, and a fresh configuration folder beside it."""
+"""A simulator without registered clients, and a new configuration directory."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ OPERATOR = "ГБУЗ «Городская поликлиника № 5 ДЗМ»,
 
 @asynccontextmanager
 async def empty_stand(folder: Path, *, people: int = 40, seed: int = 1) -> AsyncIterator[Systems]:
-    """Both systems with people and without a registered client; `medmost init` has made `folder`/medmost."""
+    """Start the simulator without registered clients, and run `medmost init` for `folder`/medmost."""
     config, ports, console = folder / "medmost", {name: free_port() for name in SYSTEMS}, free_port()
     process = Process(
         "stand",
@@ -47,7 +47,7 @@ async def empty_stand(folder: Path, *, people: int = 40, seed: int = 1) -> Async
 
 
 async def representative(systems: Systems) -> dict[str, str]:
-    """A confirmed citizen of the stand, who may act for an organization."""
+    """Return the credentials of a verified adult citizen, who may represent an organization."""
     return next(
         {"login": one["login"], "password": one["password"]}
         for one in await systems.people()
@@ -56,7 +56,7 @@ async def representative(systems: Systems) -> dict[str, str]:
 
 
 async def answers_file(systems: Systems, **more: str) -> Path:
-    """Everything `medmost access` has to be told to register by itself."""
+    """Write the file that lets `medmost access` register without prompts, and return its path."""
     own = await representative(systems)
     lines = [f'{key} = "{value}"' for key, value in {"environment": "stand", **more}.items()]
     lines += ["[organization]", *(f'{key} = "{value}"' for key, value in ORGANIZATION.items())]

@@ -1,4 +1,4 @@
-"""A citizen at medmost's page, by way of ЕСИА: a browser without scripts."""
+"""An HTTP client for the citizen's page, including the sign-in through ESIA."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Answer:
 
 @dataclass
 class Browser:
-    """A person at the page, without scripts: links are followed, forms are sent."""
+    """A browser without JavaScript that follows redirects and submits forms."""
 
     systems: Systems
     session: aiohttp.ClientSession
@@ -52,7 +52,7 @@ class Browser:
             method, url, more = "GET", target if target.startswith("http") else origin + target, {}
 
     async def enters(self, citizen: Body, back: str = "") -> Answer:
-        """Through ЕСИА's own pages as that citizen, all asked for allowed."""
+        """Sign in through ESIA as `citizen`, and grant all requested permissions."""
         await self.systems.call("gosuslugi", "PUT", "/stand/esia", {"auto_login": citizen["login"]})
         try:
             return await self.get("/link/login" + (f"?return={quote(back, safe='')}" if back else ""))
@@ -71,6 +71,6 @@ class Browser:
 
 @asynccontextmanager
 async def browser(systems: Systems) -> AsyncIterator[Browser]:
-    """One browser with its own cookies."""
+    """Yield a browser with its own cookies."""
     async with aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as session:
         yield Browser(systems, session)

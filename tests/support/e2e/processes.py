@@ -1,14 +1,14 @@
-"""The test stand and medmost as real processes on free ports, for tests of whole flows.
+"""Run the simulator and medmost as real processes on free ports, for end-to-end tests.
 
     from support.e2e.processes import command, medmost, stand, until
 
     async with stand(tmp_path, people=60, seed=3) as systems:
-        await command(systems, "migrate")                      # a command of its own: .code .out .err .json()
+        await command(systems, "migrate")                      # returns .code, .out, .err and .json()
         async with medmost(systems, poll=(3600, 3600)) as running:
             visit = await systems.act("gosuslugi", "POST", "visits", body)
             await until(lambda: there(systems, visit), "the visit at EMIAS", within=10)
 
-Everything a test starts ends with its block; a test that kills or stops a process does so by these objects.
+Each process is stopped at the end of its block. A test can stop or kill it earlier through these objects.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ Found = TypeVar("Found")
 
 
 async def until(look: Callable[[], Awaitable[Found | None]], what: str, within: float = 60.0) -> Found:
-    """The first true answer of `look`; AssertionError naming `what` when none came in time."""
+    """Poll `look` and return its first true result, or raise an AssertionError on timeout."""
     started = time.monotonic()
     deadline = started + within
     while True:
@@ -70,29 +70,27 @@ async def until(look: Callable[[], Awaitable[Found | None]], what: str, within: 
 
 
 class Patience:
-    """Ends once nothing has got on for so many seconds: a busy machine takes its time."""
+    """A timeout that restarts whenever there is progress, so that a busy machine does not cause a failure."""
 
     def __init__(self, seconds: float) -> None:
         self._seconds, self._since = seconds, time.monotonic()
         self._fewest: Any = None
 
     def ends(self, left: Any) -> bool:
-        """Tells whether it is over. `left` is what has to be done yet, in anything that can be compared."""
+        """Return whether the timeout has expired. `left` is any comparable measure of the remaining work."""
         if self._fewest is None or left < self._fewest:
             self._fewest, self._since = left, time.monotonic()
         return time.monotonic() - self._since > self._seconds
 
 
-# ---------------------------------------------------------------- processes
+# Processes
 class Process:
-    """One program we started, a module and its arguments;
-    its output goes to a file, so that no pipe can fill.
-    """
+    """A child process that runs a module. Its output goes to a file, because a pipe could fill up."""
 
     def __init__(
         self, name: str, arguments: list[str], log: Path, environ: Mapping[str, str], *, alone: bool = False
     ) -> None:
-        """`alone`: started as users start it, so that its memory holds nothing that tests have loaded."""
+        """If `alone` is true, start a new interpreter instead of forking the preloaded one."""
         self.name, self.log, self._alone = name, log, alone
         self._arguments, self._environ = arguments, dict(environ)
         self._process: prefork.Program | asyncio.subprocess.Process | None = None
@@ -104,7 +102,7 @@ class Process:
 
     @property
     def code(self) -> int | None:
-        """Exit code; None while it runs."""
+        """The exit code, or None while the process is running."""
         return None if self._process is None else self._process.returncode
 
     @property
@@ -112,7 +110,7 @@ class Process:
         return self._process is not None and self._process.returncode is None
 
     async def start(self, **environ: str) -> None:
-        """`environ`: variables that are others from now on."""
+        """Start the process. Variables in `environ` also apply to later restarts."""
         self._environ |= environ
         module, *arguments = self._arguments
         with self.log.open("ab") as log:
@@ -126,11 +124,11 @@ class Process:
                 )
 
     async def stop(self) -> int:
-        """SIGTERM, and its exit code."""
+        """Send SIGTERM and return the exit code."""
         return await self._end(signal.SIGTERM)
 
     async def kill(self) -> int:
-        """SIGKILL: nothing is tidied up."""
+        """Send SIGKILL and return the exit code."""
         return await self._end(signal.SIGKILL)
 
     async def _end(self, by: signal.Signals) -> int:
@@ -151,9 +149,7 @@ class Process:
 
 
 async def answers(url: str, process: Process, within: float = START_SECONDS) -> None:
-    """Returns when `url` answers 200; AssertionError with
-    the log's end when the process ended or never answered.
-    """
+    """Wait until `url` responds with 200. Raise an AssertionError on timeout or if the process exits."""
 
     async def ready() -> bool:
         if not process.running:
@@ -168,10 +164,10 @@ async def answers(url: str, process: Process, within: float = START_SECONDS) -> 
         await until(ready, f"{process.name} at {url}", within)
 
 
-# ---------------------------------------------------------------- the stand
+# Simulator
 @dataclass
 class Systems:
-    """Both systems of a running stand, their admin surfaces and the configuration written for medmost."""
+    """The two simulated systems, their admin API and the configuration that was written for medmost."""
 
     folder: Path
     urls: dict[str, str]
@@ -181,9 +177,10 @@ class Systems:
     environ: dict[str, str] = field(default_factory=dict)
 
     async def call(self, system: str, method: str, path: str, body: Any = None) -> Any:
-        """An admin call; the answer's JSON, or its lines where it is NDJSON.
+        """Call the admin API and return the JSON response, or a list if it is NDJSON.
 
-        AssertionError for 400 and above.
+        Raises:
+            AssertionError: The status is 400 or higher.
         """
         data = None if body is None else orjson.dumps(body)
         headers = {} if body is None else {"Content-Type": "application/json"}
@@ -199,7 +196,7 @@ class Systems:
             return orjson.loads(raw) if raw else None
 
     async def export(self, system: str, collection: str) -> dict[str, Body]:
-        """Everything of a collection there, by wire id; tombstones too."""
+        """Return all records of a collection by ID, including tombstones."""
         lines = await self.call(system, "GET", f"/stand/export/{collection}")
         return {str(line["id"]): line for line in lines}
 
@@ -207,9 +204,7 @@ class Systems:
         return (await self.export(system, collection)).get(ref)
 
     async def effects(self, system: str, after: int = 0, client: str | None = None) -> list[Body]:
-        """Accepted writes after number `after`;
-        only those of `client` ("medmost", whatever its id, or "person").
-        """
+        """Return the accepted writes after number `after`, optionally only by "medmost" or by "person"."""
         lines = await self.call(system, "GET", f"/stand/effects?after={after}")
         wanted = {None: (True, False), "person": (True,), "medmost": (False,)}[client]
         return [line for line in lines if (line["client"] == "person") in wanted]
@@ -225,22 +220,22 @@ class Systems:
         return dict(await self.call(system, "GET", "/stand/planted"))
 
     async def act(self, system: str, method: str, path: str, body: Body | None = None) -> Body:
-        """What a person does at that system's own screen: `act("emias", "PUT", f"visits/{ref}", body)`."""
+        """Change a record as a user of that system: `act("emias", "PUT", f"visits/{ref}", body)`."""
         return dict(await self.call(system, method, f"/stand/act/{path}", body))
 
     async def change(self, system: str, collection: str, ref: str, **fields: Any) -> Body:
-        """A person changes some fields of a record, the others stay."""
+        """Change the given fields of a record as a user, and preserve the other fields."""
         present = await self.record(system, collection, ref)
         assert present is not None, f"no {collection} {ref} at {system}"
         kept = {name: value for name, value in present.items() if name not in STAMPS}
         return await self.act(system, "PUT", f"{collection}/{ref}", kept | fields)
 
     async def faults(self, system: str, *rules: Body) -> None:
-        """Replaces the faults of a system; none given, none stay."""
+        """Replace the fault rules of a system. Without arguments, remove all of them."""
         await self.call(system, "PUT", "/stand/faults", {"rules": list(rules)})
 
     async def fired(self, system: str) -> int:
-        """How often the present faults of a system have fired."""
+        """Return how many times the current fault rules of a system have fired."""
         shown = await self.call(system, "GET", "/stand/faults")
         return sum(int(rule["fired"]) for rule in shown["rules"])
 
@@ -248,11 +243,11 @@ class Systems:
         await self.call(system, "PUT", "/stand/life", {"rate": rate})
 
     async def stop(self, system: str) -> None:
-        """Stops one system of a stand started `apart`."""
+        """Stop one system. The simulator must have been started with `apart`."""
         await self.processes[system].stop()
 
     async def start(self, system: str) -> None:
-        """Starts one system again over what it kept (a stand started `apart`)."""
+        """Restart one system with its stored data. The simulator must have been started with `apart`."""
         await self.processes[system].start()
         await answers(f"{self.urls[system]}/health", self.processes[system])
 
@@ -260,7 +255,7 @@ class Systems:
 STAMPS = frozenset(
     "id version updatedAt originId deletedAt movedFrom movedTo редакция изменено внешнийИд удалено".split()
 )
-"""What a system itself writes into a record, in either dialect: never part of what a person sends."""
+"""The metadata fields that either system sets itself. Users never submit them."""
 
 
 @asynccontextmanager
@@ -274,14 +269,15 @@ async def stand(
     arguments: Iterable[str] = (),
     variables: Mapping[str, str] | None = None,
 ) -> AsyncIterator[Systems]:
-    """A stand with a ready medmost configuration in `folder`/medmost.
+    """Start the simulator, and write a matching medmost configuration to `folder`/medmost.
+
+    On exit, assert that medmost has left no readable personal data in its files or logs.
 
     Args:
-        folder: an empty temporary folder.
-        apart: each system in a process of its own with kept state, so that one can be stopped and started
-        again.
-        arguments: further flags of medmost-stand, such as `--token-life 5`.
-        variables: environment variables that Python reads at startup, such as `PYTHONPATH`.
+        folder: An empty temporary directory.
+        apart: Run each system in its own process with persistent data, so that it can be restarted.
+        arguments: Additional options for medmost-stand, such as `--token-life 5`.
+        variables: Environment variables that Python reads at startup, such as `PYTHONPATH`.
     """
     config = folder / "medmost"
     ports = {system: free_port() for system in SYSTEMS}
@@ -314,23 +310,23 @@ async def stand(
             yield systems
             logs = [log for log in folder.glob("*.log") if not log.name.startswith("stand")]
             leaks = await asyncio.to_thread(known.found_under, config, *logs)
-            assert not leaks, f"medmost has written down whom it serves: {leaks}"
+            assert not leaks, f"medmost has stored personal data in plain text: {leaks}"
             left = await asyncio.to_thread(left_of_erased, config, people)
-            assert not left, f"an erased person is still to be found: {left}"
+            assert not left, f"data of an erased person remains: {left}"
         finally:
             for process in unique:
                 if process.running:
                     await process.stop()
 
 
-# ---------------------------------------------------------------- medmost
+# medmost
 PROGRESS_LINE = re.compile(r"^\[\d+:\d\d\] .*\n", re.MULTILINE)
 """Progress lines are removed from stderr, because their presence depends on the machine's speed."""
 
 
 @dataclass(frozen=True)
 class Ran:
-    """A command that has ended."""
+    """The result of a finished command."""
 
     code: int
     out: str
@@ -344,7 +340,7 @@ class Ran:
 
 
 async def command(where: Systems | Path, *arguments: str, within: float = 60.0, **environ: str) -> Ran:
-    """`medmost ARGUMENTS` with the configuration of a stand (or in a folder), run to its end."""
+    """Run `medmost ARGUMENTS` with the configuration of a simulator or in a directory, and wait for it."""
     folder = where.folder if isinstance(where, Systems) else where
     own = where.environ if isinstance(where, Systems) else {}
     whole = {**os.environ, "MEDMOST_CONFIG": str(folder), **own, **environ}
@@ -362,11 +358,11 @@ async def command(where: Systems | Path, *arguments: str, within: float = 60.0, 
 
 
 async def ask(where: Systems, do: str, /, **args: Any) -> Any:
-    """An operation of the running medmost over its control socket,
-    as commands do it but without a process of its own.
+    """Run an operation through the control socket of the running medmost, and return its result.
 
-    Its result; AssertionError where its exit code is not 0.
-    Raises MedmostError with the running process' words.
+    Raises:
+        AssertionError: The exit code is not 0.
+        MedmostError: The operation failed.
     """
     code, result = await answered(where, do, **args)
     assert code == 0, f"{do}: exit {code}, {result}"
@@ -374,16 +370,14 @@ async def ask(where: Systems, do: str, /, **args: Any) -> Any:
 
 
 async def answered(where: Systems, do: str, /, **args: Any) -> tuple[int, Any]:
-    """As `ask`, whatever the exit code: that, and the result."""
+    """Run an operation like `ask`, and return its exit code and result."""
     found = await asyncio.to_thread(control_client.ask, where.folder, do, args, lambda *_: None)
-    assert found is not None, f"nobody serves {do}: is medmost running?"
+    assert found is not None, f"no response to {do}: is medmost running?"
     return found
 
 
 async def link_everyone(systems: Systems, leave: Iterable[str] = ()) -> list[Body]:
-    """Links every trusted citizen by `medmost link import`,
-    except the policy numbers in `leave`; who was linked.
-    """
+    """Link all verified citizens, except for the policy numbers in `leave`, and return them."""
     left = set(leave)
     chosen = [one for one in await systems.people() if one["trusted"] and one["policy_number"] not in left]
     file = systems.folder.parent / "links.csv"
@@ -398,7 +392,7 @@ async def link_everyone(systems: Systems, leave: Iterable[str] = ()) -> list[Bod
 
 @dataclass
 class Running:
-    """`medmost run`, and what it shows of itself."""
+    """A `medmost run` process and a client for its HTTP endpoints."""
 
     process: Process
     url: str
@@ -409,18 +403,18 @@ class Running:
             return await answer.text()
 
     async def status(self) -> Body:
-        """As `status --json`."""
+        """Return the same data as `status --json`."""
         return dict(orjson.loads(await self.get("/api/v1/status")))
 
     async def metrics(self) -> dict[str, float]:
-        """Every sample of /metrics by its full name with labels."""
+        """Return the samples of /metrics by name, including labels."""
         lines = [
             line for line in (await self.get("/metrics")).splitlines() if line and not line.startswith("#")
         ]
         return {name: float(value) for name, _, value in (line.rpartition(" ") for line in lines)}
 
     async def quiet(self, within: float = 30.0) -> Body:
-        """Waits until nothing is on its way; the status then."""
+        """Wait until no deliveries are pending, and return the status."""
 
         async def still() -> Body | None:
             told = await self.status()
@@ -439,11 +433,11 @@ class Running:
 async def medmost(
     systems: Systems, *, poll: tuple[float, float] | None = None, name: str = "medmost", **environ: str
 ) -> AsyncIterator[Running]:
-    """`medmost run` beside a stand, ready to be asked; ended with the block unless the test ended it before.
+    """Start `medmost run`, wait until it responds, and stop it at the end of the block.
 
     Args:
-        poll: seconds between polls, least and most.
-        environ: further `MEDMOST_…` settings of this process.
+        poll: The minimum and maximum polling interval in seconds.
+        environ: Additional `MEDMOST_…` settings for this process.
     """
     own = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ, **environ}
     if poll is not None:

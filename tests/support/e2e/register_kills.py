@@ -1,6 +1,6 @@
-"""SIGKILLs of `medmost run` while РЭМД errs: each analysis is registered in its latest version.
+"""Kill `medmost run` during REMD faults, and verify that the latest version of each result is registered.
 
-`make register` plays it for longer: python -m support.e2e.register_kills --kills 20 --patients 15 --seed 7
+For a longer run, use `make register ARGS="--kills 20 --patients 15 --seed 7"`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ SETTINGS = {
 
 
 async def analyses(systems: Systems) -> dict[str, str]:
-    """The final analyses in EMIAS: record -> policy number."""
+    """Return the policy number of each final lab result in EMIAS, by record ID."""
     return {
         ref: one["policyNumber"]
         for ref, one in (await systems.export("emias", "results")).items()
@@ -34,7 +34,7 @@ async def analyses(systems: Systems) -> dict[str, str]:
 
 
 def faults(share: float, seed: int) -> list[dict]:
-    """Everything that the stand's register can do wrong, each at this share of the documents."""
+    """Return a rule for every fault of the simulated REMD. Each rule affects `share` of the documents."""
     rules = [
         {"effect": f"document-{name}", "share": share, "seed": seed + place}
         for place, name in enumerate(WRONG)
@@ -44,9 +44,9 @@ def faults(share: float, seed: int) -> list[dict]:
 
 
 async def play(folder: Path, *, patients: int, kills: int, share: float, seed: int) -> list[str]:
-    """Links so many patients with analyses, corrects these again and again, and kills medmost meanwhile.
+    """Link patients, correct their lab results repeatedly and kill medmost in between.
 
-    Returns what is wrong in the end: nothing, if all went well.
+    Return a description of each error found at the end.
     """
     chance = random.Random(seed)
     async with stand(folder, people=4 * patients + 4, seed=seed, arguments=["--documents"]) as systems:

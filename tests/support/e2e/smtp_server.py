@@ -1,4 +1,4 @@
-"""A real mail server on a free port, and what it took."""
+"""A real SMTP server on a free port that stores the messages it receives."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from support.ports import free_port
 
 
 class Letters:
-    """What a mail server took: the handler of aiosmtpd."""
+    """An aiosmtpd handler that stores the received messages."""
 
     def __init__(self) -> None:
         self.taken: list[email.message.EmailMessage] = []
@@ -36,5 +36,5 @@ def mail_server(letters: Any, **options: Any) -> Iterator[int]:
 
 
 def mailbox(port: int) -> str:
-    """The address of a contact who reads there."""
+    """Return the notification URL of a recipient on this server."""
     return f"mailto://127.0.0.1:{port}?from=medmost@example.org&to=duty@example.org&mode=insecure"

@@ -1,4 +1,4 @@
-"""A time stamp service on a free port: OpenSSL signs its answers (RFC 3161)."""
+"""An RFC 3161 timestamping service on a free port. OpenSSL signs its responses."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ distinguished_name = name
 
 @dataclass
 class TimeStamps:
-    """`certificate`: who checks the stamps needs it. `refuses`: every answer is an error."""
+    """The service. `certificate` verifies its timestamps. If `refuses` is true, every request fails."""
 
     url: str
     certificate: Path
@@ -69,7 +69,7 @@ def time_stamps(folder: Path) -> Iterator[TimeStamps]:
             self.wfile.write(body)
 
         def log_message(self, *_: object) -> None:
-            """Says nothing."""
+            """Disable request logging."""
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Service)
     service = TimeStamps(f"http://127.0.0.1:{server.server_port}/", certificate)

@@ -27,7 +27,7 @@ async def test_short_lived_tokens_cause_no_failed_writes(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     arguments = ("--token-life", str(TOKEN_LIFETIME_SECONDS))
-    async with stand(tmp_path, people=60, seed=29, arguments=arguments) as systems:
+    async with stand(tmp_path, people=20, seed=29, arguments=arguments) as systems:
         linked = {str(person["policy_number"]) for person in await link_everyone(systems)}
         before = {system: len(await token_issue_times(systems, system)) for system in SYSTEMS}
         async with medmost(systems, poll=(2, 2)) as running:

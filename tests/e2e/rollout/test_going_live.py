@@ -92,7 +92,7 @@ async def run_migration(systems: Systems, seed: int) -> None:
         await promote(systems, ["full"], kind)
     for system in SYSTEMS:
         await systems.faults(system, LATENCY_FAULT)
-    outcome = await migrate(systems, kills=2, seed=seed, longest=0.4)
+    outcome = await migrate(systems, kills=2, seed=seed, longest=0.15)
     for system in SYSTEMS:
         await systems.faults(system)
     assert (outcome.kills, outcome.trouble) == (2, []), outcome

@@ -119,7 +119,7 @@ def test_masked_value_reveals_only_its_shape() -> None:
 async def test_killed_migration_resumes(tmp_path: Path) -> None:
     seed = random.SystemRandom().randrange(10**6)
     async with stand(tmp_path, people=60, seed=seed) as systems:
-        outcome = await migrate(systems, kills=3, seed=seed, longest=1.5)
+        outcome = await migrate(systems, kills=3, seed=seed, longest=0.5)
         assert outcome.trouble == [], f"seed {seed}: {outcome}"
         assert [run["state"] for run in outcome.runs] == ["done"], "a killed run is resumed, not restarted"
         (run,) = outcome.runs

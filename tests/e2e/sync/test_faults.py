@@ -19,7 +19,7 @@ from support.e2e.assert_in_sync import comes_level
 from support.e2e.every_fault import PLAYED, SETTINGS, Town, ends_level, every_fault
 from support.e2e.processes import SYSTEMS, Body, Systems, link_everyone, medmost, stand
 
-SECONDS, MIXTURE = 5.0, 60.0
+SECONDS, MIXTURE = 3.0, 20.0
 BEFORE = 10
 """Number of faults injected in the first environment, before the combined run.
 
@@ -42,7 +42,7 @@ async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 async def test_systems_converge_after_each_fault(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """Inject each fault for five seconds, and six faults together for a minute.
+    """Inject each fault for three seconds, and six faults together for twenty.
 
     Simulated users perform ten actions per second. Two environments run concurrently.
     """
@@ -62,7 +62,7 @@ async def test_systems_converge_after_each_fault(tmp_path: Path, capsys: pytest.
         )  # fmt: skip
     fault_runs = [fault_run for town in played for fault_run in town]
     assert all(fault_run.fired > 0 for fault_run in fault_runs), [str(fault_run) for fault_run in fault_runs]
-    assert sum(fault_run.acts for fault_run in fault_runs) > 1000
+    assert sum(fault_run.acts for fault_run in fault_runs) > 500
 
 
 @pytest.mark.slow

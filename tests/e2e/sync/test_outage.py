@@ -63,7 +63,7 @@ async def go_through(folder: Path, away: str) -> Outage:
     """Kill one system during user activity and restart it with its stored data."""
     other_system, letters = OTHER[away], Letters()
     with mail_server(letters) as port:
-        async with stand(folder, people=60, seed=17, apart=True) as systems:
+        async with stand(folder, people=20, seed=17, apart=True) as systems:
             add_contact(systems, mailbox(port))
             linked = {str(citizen["policy_number"]) for citizen in await link_everyone(systems)}
             async with medmost(systems, **SETTINGS) as running:

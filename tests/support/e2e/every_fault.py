@@ -1,7 +1,7 @@
-"""Each effect of the stand's faults in turn, under life; then several at once.
+"""Inject each simulator fault during user activity, and then several faults together.
 
-All is level after each is lifted. `make chaos ARGS="--faults --seconds 60 --mixture 600"` plays it for
-longer: python -m support.e2e.every_fault --seconds 60 --mixture 600 --life 10
+The systems must converge after the faults are removed. For a longer run, use
+`make chaos ARGS="--faults --seconds 60 --mixture 600"`.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ from support.e2e.processes import (
 
 SETTINGS = {
     "MEDMOST_DELIVER__DEADLINE": "3",
-    "MEDMOST_SYSTEMS__GOSUSLUGI__PAGE_SIZE": "5",  # a small town has more than one page, too
+    "MEDMOST_SYSTEMS__GOSUSLUGI__PAGE_SIZE": "5",  # so that even a small data set has several pages
     "MEDMOST_SYSTEMS__EMIAS__PAGE_SIZE": "5",
 }
 LEVEL_SECONDS = 90.0
-LONGER = 6
-"""How many times as long an effect stays that has met no call yet: medmost may wait for the last one."""
+LONGER = 10
+"""The maximum number of periods for a fault that has not fired yet, because medmost may be backing off."""
 BASE = {"gosuslugi": "/api/exchange/v1", "emias": "/api/v1"}
 PHONE = {"gosuslugi": "Телефон", "emias": "phone"}
 STATUS = {"gosuslugi": "Статус", "emias": "status"}
@@ -68,34 +68,31 @@ PLAYED: dict[str, Body] = {
     "versions-back": {"share": 0.1},
     "empty-list": {"share": 0.5},
 }
-"""What each effect is told; a text by system is that system's.
+"""The parameters of each fault. A nested dictionary contains one value for each system.
 
-`bulk-partial` is not among them: only changes that leave at the same moment go in one call.
+`bulk-partial` is omitted, because only simultaneous changes are sent in one batch.
 """
 
 
 ASKS_A_PERSON = {"field-renamed", "field-missing", "other-person", "empty-list", "versions-back"}
-"""Effects that look like what no program may decide; they are not part of the mixture."""
+"""Faults that require an operator's decision. They are excluded from the combined run."""
 PLANTED = [1, 1]
-"""Versions of a conflict that the seeded world brought:
-it stays open, others are decided by the person on duty.
+"""The versions of a planted conflict. It stays open, while the simulated operator resolves all others.
 
-A write made onto a document read under a renamed field gives that field back when the name is
-the old one again.
+A write based on a record with a renamed field restores that field after the rename is reverted.
 """
 SHOWN_OTHERWISE = {"field-missing", "field-renamed", "enum-unknown"}
-"""Effects under which a version of a record does not show what it holds."""
+"""Faults that change the returned content of a record without changing its version."""
 
 HELD: dict[str, Body] = {"quarantined": {}, "refused": {}, "ambiguous": {"kind": "visit"}}
-"""What the person on duty lets go.
+"""The states of the pairs that the simulated operator releases, with their filters.
 
-Ambiguous are visits of one patient in one hour: EMIAS moved one to where another had just been booked at
-Gosuslugi, and did not know of it yet.
+Visits are ambiguous if EMIAS moved one to a time that the same patient had just booked in Gosuslugi.
 """
 
 
 def rule(system: str, effect: str, seed: int) -> Body:
-    """One effect at one system, about the exchange alone."""
+    """Return the rule that injects a fault into the exchange API of one system."""
     told = {
         name: value[system] if isinstance(value, dict) else value for name, value in PLAYED[effect].items()
     }
@@ -105,13 +102,13 @@ def rule(system: str, effect: str, seed: int) -> Body:
 
 @dataclass
 class Played:
-    """What came of one effect, or of a mixture."""
+    """The outcome of one fault or of a combination of faults."""
 
     name: str
     fired: int
     acts: int
-    level_after: float | None  # None: others followed at once
-    looked_at: list[str] = field(default_factory=list)  # what a person had to release
+    level_after: float | None  # None if the next fault followed immediately
+    looked_at: list[str] = field(default_factory=list)  # the holds that the operator released
 
     def __str__(self) -> str:
         person = f"; a person released {', '.join(self.looked_at)}" if self.looked_at else ""
@@ -121,7 +118,7 @@ class Played:
 
 @dataclass(frozen=True)
 class Town:
-    """Both systems, medmost between them, and how lively it is."""
+    """Both systems, the running medmost and the number of user actions per second."""
 
     systems: Systems
     running: Running
@@ -132,9 +129,9 @@ class Town:
 async def play(
     town: Town, effects: list[str], seconds: float, seed: int, *, left: Collection[str] = ()
 ) -> Played:
-    """Life under the effects, then neither of both.
+    """Inject faults during user activity, and then stop both.
 
-    `left`: effects whose traces have to be gone then, if any.
+    If `left` is not empty, wait until the systems have recovered from the faults that it lists.
     """
     systems, life = town.systems, town.life
     before = {system: await systems.last_effect(system) for system in SYSTEMS}
@@ -143,7 +140,7 @@ async def play(
         await systems.life(system, life / 2)
     fired = 0
     for _ in range(LONGER):
-        await asyncio.sleep(seconds)  # that long the fault is there
+        await asyncio.sleep(seconds)  # duration of the fault
         fired = sum([await systems.fired(system) for system in SYSTEMS])
         if fired:
             break
@@ -158,9 +155,7 @@ async def play(
 
 
 async def ends_level(town: Town, effects: Collection[str]) -> tuple[float, list[str]]:
-    """Seconds until all is level, and what a person had to let go for it;
-    AssertionError that says what is not.
-    """
+    """Wait until the systems are in sync. Return the elapsed seconds and the holds that were released."""
     systems = town.systems
     looked_at: list[str] = []
     person = asyncio.create_task(
@@ -171,7 +166,7 @@ async def ends_level(town: Town, effects: Collection[str]) -> tuple[float, list[
         await until(lambda: all_readable(systems), "all readable", LEVEL_SECONDS)
     except AssertionError as error:
         if person.done():
-            await person  # why nobody was on duty says more
+            await person  # the operator's exception is more informative
         told = [
             (await answered(systems, what))[1] for what in ("conflicts.list", "pairs.list", "brakes.list")
         ]
@@ -184,10 +179,10 @@ async def ends_level(town: Town, effects: Collection[str]) -> tuple[float, list[
 
 
 async def release_what_is_held(systems: Systems, looked_at: list[str], *, audits: bool) -> None:
-    """The person on duty: brakes, drift and quarantined pairs are seen to be over, and let go.
+    """Act as an operator who releases safety stops, schema drift and held pairs, until canceled.
 
-    `audits`: after records were shown otherwise than they are, both systems are compared afresh (runbook),
-    which finds what was new just then: its version shows now what it did not show when it was met.
+    If `audits` is true, also run one repairing audit, as the runbook advises after a system has returned
+    wrong data. Polling cannot repair such records, because their versions have not changed.
     """
     audited = not audits
     while True:
@@ -223,13 +218,13 @@ async def release_what_is_held(systems: Systems, looked_at: list[str], *, audits
 
 
 async def act(systems: Systems, do: str, **args: Any) -> None:
-    """What has changed or mended itself since it was listed is refused: the next look tells."""
+    """Run an operation and ignore a rejection, because its target may have changed since it was listed."""
     with suppress(MedmostError):
         await answered(systems, do, **args)
 
 
 async def ask_patients(systems: Systems) -> None:
-    """Until cancelled: has patients call off what they have booked for an hour to which EMIAS moved them."""
+    """Keep canceling the bookings for a time to which EMIAS has moved the same patient."""
     while True:
         _, held = await answered(systems, "pairs.list", state="ambiguous", kind="visit")
         await call_off(systems, only_at_portal(held))
@@ -237,12 +232,12 @@ async def ask_patients(systems: Systems) -> None:
 
 
 def only_at_portal(pairs: Collection[Body]) -> list[str]:
-    """Returns the ids of those bookings that EMIAS does not know."""
+    """Return the IDs of the bookings that do not exist in EMIAS."""
     return [one["gosuslugi"]["ref"] for one in pairs if one["emias"]["ref"] is None]
 
 
 async def call_off(systems: Systems, refs: Collection[str]) -> None:
-    """Of two bookings for one hour the patient keeps the one that EMIAS knows."""
+    """Cancel the given Gosuslugi bookings, so that the patient keeps only the visit in EMIAS."""
     for ref in refs:
         present = await systems.record("gosuslugi", "visits", ref)
         if present is not None and present["Статус записи"] == "Записан":
@@ -251,12 +246,12 @@ async def call_off(systems: Systems, refs: Collection[str]) -> None:
 
 
 async def all_readable(systems: Systems) -> bool:
-    """Nothing is left of what the fault had made unreadable."""
+    """Return whether all records that a fault made invalid are valid again."""
     return not await unreadable(systems)
 
 
 async def unreadable(systems: Systems) -> list[Any]:
-    """Pairs of both systems that a record shown otherwise has left unreadable; planted ones have one side."""
+    """Return the pairs that a fault made invalid. Planted invalid records exist in only one system."""
     _, listed = await answered(systems, "pairs.list", state="invalid")
     return [one for one in listed if all(one[system]["presence"] == "here" for system in SYSTEMS)]
 
@@ -272,10 +267,12 @@ async def every_fault(
     together: int = 1,
     only: Collection[str] = tuple(PLAYED),
 ) -> list[Played]:
-    """Each effect for so many seconds, then a mixture;
-    AssertionError where anything was doubled or not level.
+    """Inject each fault for `seconds`, and then six faults together for `mixture` seconds, unless it is 0.
 
-    `together`: after so many effects all has to be level. A `mixture` of no seconds is left out.
+    Convergence is checked after every `together` faults.
+
+    Raises:
+        AssertionError: The systems did not converge, or a write was duplicated.
     """
     rng = random.Random(seed)
     played: list[Played] = []

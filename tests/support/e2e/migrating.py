@@ -1,9 +1,8 @@
-"""A migration that is killed again and again, judged from outside: by the exports and by the book of effects.
+"""Kill a migration repeatedly, and verify the result with the simulator's exports and write log.
 
-`make migration` plays it at full size: python -m support.e2e.migrating --people 31000 --kills 20 --seed 7
+`make migration` runs it at full size: `python -m support.e2e.migrating --people 31000 --kills 20 --seed 7`.
 
-Moments of killing are counted in processor seconds, so that on a busy machine, too,
-they lie all over the migration.
+Kills are timed in CPU seconds, so that they cover the entire migration even on a busy machine.
 """
 
 from __future__ import annotations
@@ -24,13 +23,13 @@ import orjson
 from support.e2e.assert_in_sync import doubled, unlevel
 from support.e2e.processes import COLLECTIONS, SYSTEMS, Process, Systems, command, link_everyone, stand
 
-STARTED = 1.0
-"""Processor seconds that a medmost takes to begin."""
+STARTUP_SECONDS = {True: 1.0, False: 0.05}
+"""The CPU seconds before the earliest kill, in a new interpreter and in a forked process."""
 TICKS = os.sysconf("SC_CLK_TCK")
 ENDED = "ended"
-"""The step of a migration that was done and had only not left yet when it was killed."""
+"""The step of a migration that had completed but not yet exited when it was killed."""
 PATIENCE = 900.0
-"""Seconds for what has to be asked of so many records at once."""
+"""The timeout in seconds for a command that processes all records."""
 
 
 @dataclass
@@ -41,9 +40,9 @@ class Toll:
     kills_by_step: dict[str, int] = field(default_factory=dict)
     peak_mb: float = 0.0
     seconds: float = 0.0
-    """From the first start of the migration to its end."""
+    """The time from the first start of the migration to its completion."""
     processor: float = 0.0
-    """Seconds that all lives of the migration took of one core."""
+    """The total CPU seconds of all migration processes."""
     writes: dict[str, int] = field(default_factory=dict)
     runs: list[dict[str, Any]] = field(default_factory=list)
     trouble: list[str] = field(default_factory=list)
@@ -58,8 +57,11 @@ class Toll:
         )
 
 
-async def migrate(systems: Systems, kills: int, seed: int, longest: float) -> Toll:
-    """Up to so many SIGKILLs, each within `longest` processor seconds of a start; then once to the end."""
+async def migrate(systems: Systems, kills: int, seed: int, longest: float, *, alone: bool = False) -> Toll:
+    """Kill a migration up to `kills` times, each within `longest` CPU seconds, and then let it finish.
+
+    Pass `alone` to measure its memory and time without the preloaded modules.
+    """
     chance, toll = random.Random(seed), Toll()
     linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
     again = await command(
@@ -68,17 +70,17 @@ async def migrate(systems: Systems, kills: int, seed: int, longest: float) -> To
     if (again.code, again.json()["present"]) != (0, len(linked)):
         toll.trouble.append(f"an import of consents cannot be repeated: {again}")
     before = {system: await systems.last_effect(system) for system in SYSTEMS}
-    process, step, began = _medmost(systems, "migrate"), "", time.monotonic()
+    process, step, began = _medmost(systems, "migrate", alone=alone), "", time.monotonic()
     while toll.kills < kills and step != ENDED:
         await process.start()
-        if not await _lives(process, STARTED + chance.uniform(0, longest), toll):
-            break  # it came to its end before
+        if not await _lives(process, STARTUP_SECONDS[alone] + chance.uniform(0, longest), toll):
+            break  # it finished before the kill
         await process.kill()
         toll.kills += 1
         step = await _step(systems)
         toll.kills_by_step[step] = toll.kills_by_step.get(step, 0) + 1
         if step != ENDED:
-            process = _medmost(systems, "migrate", "--resume")
+            process = _medmost(systems, "migrate", "--resume", alone=alone)
     if step != ENDED and (process.running or process.code != 0):
         await process.start()
         await _lives(process, float("inf"), toll)
@@ -94,8 +96,8 @@ async def migrate(systems: Systems, kills: int, seed: int, longest: float) -> To
 
 
 async def audit(systems: Systems) -> str:
-    """Says what an audit takes."""
-    process, toll, began = _medmost(systems, "audit"), Toll(), time.monotonic()
+    """Run an audit and return a summary of its time and memory use."""
+    process, toll, began = _medmost(systems, "audit", alone=True), Toll(), time.monotonic()
     await process.start()
     await _lives(process, float("inf"), toll)
     seconds = time.monotonic() - began
@@ -105,15 +107,15 @@ async def audit(systems: Systems) -> str:
     )
 
 
-def _medmost(systems: Systems, *arguments: str) -> Process:
+def _medmost(systems: Systems, *arguments: str, alone: bool) -> Process:
     environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ}
     name = arguments[0]
     log = systems.folder.parent / f"{name}.log"
-    return Process(f"medmost {name}", ["medmost.cli.start", *arguments, "--json"], log, environ, alone=True)
+    return Process(f"medmost {name}", ["medmost.cli.start", *arguments, "--json"], log, environ, alone=alone)
 
 
 async def _lives(process: Process, seconds: float, toll: Toll) -> bool:
-    """Watches it until it has used so many processor seconds, or has ended: then False."""
+    """Monitor a process until it has used `seconds` of CPU time. Return False if it exited first."""
     used = 0.0
     while process.running and used < seconds:
         used, peak = _used(process.pid) or (used, 0.0)
@@ -124,7 +126,7 @@ async def _lives(process: Process, seconds: float, toll: Toll) -> bool:
 
 
 def _used(pid: int) -> tuple[float, float] | None:
-    """Processor seconds so far, and the most memory it had, in MB; None where it has ended."""
+    """Return the CPU seconds and the peak memory in MB of a process, or None if it has exited."""
     try:
         times = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
         lines = Path(f"/proc/{pid}/status").read_text().splitlines()
@@ -135,7 +137,7 @@ def _used(pid: int) -> tuple[float, float] | None:
 
 
 async def _step(systems: Systems) -> str:
-    """What it was about when it was killed, as its state has it."""
+    """Return the step that the migration had reached when it was killed."""
     told = (await command(systems, "runs", "list", "migration", "--limit", "1", "--json")).out
     run = orjson.loads(told)[0] if told.startswith("[\n") else {"state": "", "progress": {"steps": {}}}
     steps = list(run["progress"]["steps"])
@@ -165,7 +167,7 @@ async def main() -> int:
     with tempfile.TemporaryDirectory(prefix="medmost-migration-") as folder:
         more = [] if given.limits == "usual" else ["--limit", str(10**9)]
         async with stand(Path(folder), people=given.people, seed=given.seed, arguments=more) as systems:
-            toll = await migrate(systems, given.kills, given.seed, given.longest)
+            toll = await migrate(systems, given.kills, given.seed, given.longest, alone=True)
             audited = await audit(systems)
     sys.stdout.write("\n".join([str(toll), audited, *toll.trouble[:50], ""]))
     return 1 if toll.trouble else 0

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import inspect
 import json
-import os
 import re
 import runpy
 from collections.abc import Iterable, Iterator, Sequence
@@ -17,7 +16,6 @@ from itertools import groupby
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, get_args, get_origin
-from unittest.mock import patch
 
 import msgspec
 import typer
@@ -26,7 +24,7 @@ from babel.numbers import format_decimal
 
 from medmost.auth.roles import RIGHTS, Right
 from medmost.cli.command_names import ALIASES, SECTIONS
-from medmost.cli.help import translate
+from medmost.cli.help import HELP, translate_commands
 from medmost.cli.main import app
 from medmost.config.settings import Config, Person
 from medmost.console.app import make_console
@@ -93,12 +91,10 @@ def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 def commands(lang: str) -> str:
     """Return a section for each command, with its usage, help text and options."""
     root = typer.main.get_command(app)
-    if lang == "en":
-        with patch.dict(os.environ, MEDMOST_LANG="en"):
-            translate(root)
+    translate_commands(root, lang)
     parts = []
     for section in SECTIONS:
-        parts.append(f"## {getattr(section, lang)}")
+        parts.append(f"## {HELP.gettext(section.title).text(lang)}")
         for name in section.commands:
             parts += _command(root.commands[name], [name], lang)
     return "\n\n".join(parts)

@@ -69,11 +69,31 @@ def python_messages(functions: Mapping[str, tuple[str, ...]]) -> Iterator[Entry]
             if not all(isinstance(argument, ast.Constant) for argument in arguments):
                 raise SystemExit(f"{path}:{call.lineno}: {name}() requires string literals")
             texts = dict(zip(roles, map(ast.literal_eval, arguments), strict=True))
+            texts |= {
+                item.arg: ast.literal_eval(item.value) for item in call.keywords if item.arg == "context"
+            }
             yield Entry(texts.get("context"), texts["message"], texts.get("plural"))
+
+
+def help_messages() -> Iterator[Entry]:
+    """Yield the help texts of all commands and options, and the headings of the help."""
+    # These imports are local, because the other catalogs must be updatable if medmost cannot be imported.
+    import typer
+
+    from medmost.cli import help as cli_help
+    from medmost.cli.command_names import SECTIONS
+    from medmost.cli.main import app
+
+    texts = [cli_help.unwrap(item.help) for item in cli_help.items_with_help(typer.main.get_command(app))]
+    texts += [section.title for section in SECTIONS]
+    texts += [*cli_help.TYPER_TEXTS.values(), cli_help.USAGE, cli_help.HELP_OPTION]
+    return (Entry(None, text) for text in texts)
 
 
 DOMAINS: dict[str, Callable[[], Iterable[Entry]]] = {
     "messages": lambda: python_messages({"_": ("message",), "pgettext": ("context", "message")}),
+    "help": help_messages,
+    "notices": lambda: python_messages({"NoticeText": ("message",)}),
 }
 """The function that extracts the messages of each catalog."""
 

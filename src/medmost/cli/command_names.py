@@ -8,24 +8,19 @@ from typing import Final, NamedTuple
 class Section(NamedTuple):
     """A heading in the help, with the top-level commands that are listed under it."""
 
-    ru: str
-    en: str
+    title: str
     commands: list[str]
 
 
 SECTIONS: Final = (
-    Section("Начало работы", "Getting started", "demo init access check accept".split()),
-    Section("Сервис", "Running the service", "run worker status sync pause resume".split()),
-    Section("Разбор проблем", "Resolving problems", "shift conflicts pairs dead brakes notify".split()),
-    Section("Граждане и документы", "Citizens and documents", "link documents dictionaries erase".split()),
-    Section(
-        "Ввод в эксплуатацию и сверка",
-        "Rollout and reconciliation",
-        "stage gate entries migrate audit runs".split(),
-    ),
-    Section("Настройка", "Configuration", "config mapping system channel".split()),
-    Section("Администрирование", "Administration", "user backup restore state key journal".split()),
-    Section("Справка", "About", "version completion".split()),
+    Section("Getting started", "demo init access check accept".split()),
+    Section("Running the service", "run worker status sync pause resume".split()),
+    Section("Resolving problems", "shift conflicts pairs dead brakes notify".split()),
+    Section("Citizens and documents", "link documents dictionaries erase".split()),
+    Section("Rollout and reconciliation", "stage gate entries migrate audit runs".split()),
+    Section("Configuration", "config mapping system channel".split()),
+    Section("Administration", "user backup restore state key journal".split()),
+    Section("About", "version completion".split()),
 )
 
 ALIASES: Final = {

@@ -12,31 +12,31 @@ from medmost.terminal.output import print_error
 
 
 def demo(
-    once: Annotated[
-        bool, typer.Option("--once", help="синхронизировать один раз, вывести итоги и выйти")
-    ] = False,
+    once: Annotated[bool, typer.Option("--once", help="synchronize once, print a summary and exit")] = False,
     channels: Annotated[
-        bool, typer.Option("--channels", help="включить РЭМД, КУ ФЭР, ФЕРЗЛ и СМЭВ 3")
+        bool, typer.Option("--channels", help="enable the REMD, KU FER, FERZL and SMEV 3 channels")
     ] = False,
     people: Annotated[
-        int | None, typer.Option(help="число пациентов (по умолчанию 200, с --channels — 30)")
+        int | None, typer.Option(help="number of patients (default: 200, or 30 with --channels)")
     ] = None,
-    seed: Annotated[int, typer.Option(help="начальное значение генератора тестовых данных")] = 1,
-    life: Annotated[float, typer.Option(help="число изменений в секунду в каждой системе")] = 1.0,
-    folder: Annotated[Path, typer.Option(help="рабочий каталог; очищается при запуске")] = Path(".demo"),
-    emias: Annotated[Literal["fhir-r4"] | None, typer.Option(help="заменить ЕМИАС сервером FHIR")] = None,
+    seed: Annotated[int, typer.Option(help="seed of the test data generator")] = 1,
+    life: Annotated[float, typer.Option(help="simulated changes per second in each system")] = 1.0,
+    folder: Annotated[Path, typer.Option(help="working directory; emptied at startup")] = Path(".demo"),
+    emias: Annotated[Literal["fhir-r4"] | None, typer.Option(help="replace EMIAS with a FHIR server")] = None,
     emias_url: Annotated[
-        str | None, typer.Option(help="адрес сервера FHIR (по умолчанию запускается HAPI FHIR)")
+        str | None, typer.Option(help="URL of the FHIR server (default: start HAPI FHIR)")
     ] = None,
     fhir_data: Annotated[
         Path | None,
-        typer.Option(metavar="DIR", help="синхронизировать файлы FHIR Bundle и NDJSON из каталога и выйти"),
+        typer.Option(
+            metavar="DIR", help="synchronize the FHIR bundles and NDJSON files in a directory, then exit"
+        ),
     ] = None,
 ) -> None:
-    """Запустить демонстрацию: эмуляторы обеих систем, синхронизацию и веб-консоль.
+    """Run a demo with two simulated systems and the web console.
 
-    Порты задаёт переменная DEMO_PORTS (по умолчанию 8800,8801,8802). С --once код возврата 1, если системы
-    не синхронизированы.
+    DEMO_PORTS sets the ports (default: 8800,8801,8802). With --once, exit with 1 if the systems are out of
+    sync.
     """
     try:
         from medmost.cli.demo import main

@@ -1,21 +1,36 @@
 """Layout and localization of `--help`.
 
-The Russian text is defined with each command, and the English translation is in `help.po`.
+Help texts are the commands' English docstrings and `help` arguments. They are translated only when they
+are displayed, so that other commands do not load the catalog.
 """
 
 from __future__ import annotations
 
 import importlib
 import sys
-from pathlib import Path
+from collections.abc import Iterator
 from types import ModuleType
-from typing import Any
+from typing import Any, Final
 
 import typer
 
 from medmost.cli.arguments import HELP_OPTIONS
 from medmost.cli.command_names import ALIASES, SECTIONS
-from medmost.terminal.output import lang, localized
+from medmost.terminal.output import lang
+from medmost.translation import Domain
+
+HELP: Final = Domain("help")
+TYPER_TEXTS: Final = {
+    "ARGUMENTS_PANEL_TITLE": "Arguments",
+    "OPTIONS_PANEL_TITLE": "Options",
+    "COMMANDS_PANEL_TITLE": "Commands",
+    "DEFAULT_STRING": "[default: {}]",
+    "ENVVAR_STRING": "[env var: {}]",
+    "REQUIRED_LONG_STRING": "[required]",
+}
+"""Typer's built-in texts, by their names in `typer.rich_utils`."""
+USAGE: Final = "Usage:"
+HELP_OPTION: Final = "Show this message and exit."
 
 
 def prepare_help(root: Any) -> None:
@@ -24,15 +39,13 @@ def prepare_help(root: Any) -> None:
     translate(root)
     for section in SECTIONS:
         for name in section.commands:
-            root.commands[name].rich_help_panel = localized(section.ru, section.en)
+            root.commands[name].rich_help_panel = _translated(section.title, lang())
     _format_names(root, [])
 
 
 def _format_names(command: Any, path: list[str]) -> None:
     if alias := ALIASES.get(" ".join(path)):
         command.name = f"{path[-1]}, {alias}"
-    if command.help:  # Typer would keep the docstring's line breaks
-        command.help = "\n\n".join(map(_one_line, command.help.split("\n\n")))
     for param in command.get_params(_context(command)):
         if getattr(param, "is_flag", False):
             param.metavar = ""  # Typer would print <bool>, although a flag takes no value
@@ -59,51 +72,44 @@ def _load_renderer() -> None:
         del sys.modules[name]
 
 
-def translate(command: Any) -> None:
-    """Localize the help of a command, its options and its subcommands.
+def translate(root: Any) -> None:
+    """Translate medmost's help texts and Typer's built-in texts into the current language."""
+    translate_commands(root, lang())
+    if lang() != "en":
+        from typer import rich_utils
 
-    For English, translate medmost's help texts. For Russian, translate Typer's built-in texts.
-    """
-    if lang() == "ru":
-        _apply_russian(command)
-    else:
-        from medmost.i18n.catalog import load_catalog
-
-        texts = load_catalog(Path(__file__).parent / "locale" / "help.po")
-        _apply_english(command, {_one_line(texts["ru"][name]): text for name, text in texts["en"].items()})
+        for name, text in TYPER_TEXTS.items():
+            setattr(rich_utils, name, _translated(text, lang()))
+        _translate_usage(root)
 
 
-def _apply_russian(command: Any) -> None:
-    """Translate Typer's built-in headings and the description of `--help` into Russian."""
-    from typer import rich_utils
+def translate_commands(root: Any, language: str) -> None:
+    """Translate the help of a command, its options and its subcommands."""
+    for item in items_with_help(root):
+        item.help = _translated(unwrap(item.help), language)
 
-    rich_utils.ARGUMENTS_PANEL_TITLE = "Аргументы"
-    rich_utils.OPTIONS_PANEL_TITLE = "Параметры"
-    rich_utils.COMMANDS_PANEL_TITLE = "Команды"
-    rich_utils.DEFAULT_STRING = "[по умолчанию: {}]"
-    rich_utils.ENVVAR_STRING = "[переменная: {}]"
-    rich_utils.REQUIRED_LONG_STRING = "[обязательно]"
-    _translate_usage(command)
+
+def items_with_help(command: Any) -> Iterator[Any]:
+    """Yield the command, its parameters and all subcommands with theirs, if they have a help text."""
+    yield from (item for item in (command, *command.params) if getattr(item, "help", None))
+    for subcommand in getattr(command, "commands", {}).values():
+        yield from items_with_help(subcommand)
+
+
+def unwrap(text: str) -> str:
+    """Join the lines of each paragraph. Typer would keep a docstring's line breaks."""
+    return "\n\n".join(" ".join(paragraph.split()) for paragraph in text.split("\n\n"))
+
+
+def _translated(text: str, language: str) -> str:
+    return HELP.translations(language).gettext(text)
 
 
 def _translate_usage(command: Any) -> None:
     usage = command.get_usage
     option = command.get_help_option(_context(command))
-    command.get_usage = lambda context: usage(context).replace("Usage:", "Использование:", 1)
+    command.get_usage = lambda context: usage(context).replace(USAGE, _translated(USAGE, lang()), 1)
     if option is not None:
-        option.help = "показать справку и выйти"
+        option.help = _translated(HELP_OPTION, lang())
     for subcommand in getattr(command, "commands", {}).values():
         _translate_usage(subcommand)
-
-
-def _one_line(text: str) -> str:
-    return " ".join(text.split())
-
-
-def _apply_english(command: Any, english: dict[str, str]) -> None:
-    for item in (command, *command.params):
-        text = getattr(item, "help", None)
-        if text:
-            item.help = english.get(_one_line(text), text)
-    for subcommand in getattr(command, "commands", {}).values():
-        _apply_english(subcommand, english)

@@ -46,45 +46,49 @@ app = typer.Typer(
     context_settings={"help_option_names": list(HELP_OPTIONS)},
     no_args_is_help=True,
     pretty_exceptions_enable=False,
-    help="Синхронизация данных между Госуслугами и ЕМИАС.",
+    help="Synchronize data between Gosuslugi and EMIAS.",
 )
 
 
-config_app = typer.Typer(no_args_is_help=True, help="Просмотр настроек")
+config_app = typer.Typer(no_args_is_help=True, help="Inspect the settings")
 
 
 GROUPS: Final[dict[str, typer.Typer]] = {
     "pairs": pairs_app,
     "conflicts": conflicts_app,
-    "link": LazyGroup("medmost.features.links.cli", help="Подключение полисов к учётным записям"),
-    "stage": LazyGroup("medmost.features.stages.cli", help="Этапы ввода в эксплуатацию"),
-    "channel": LazyGroup("medmost.features.stages.channel_cli", help="Каналы передачи данных на Госуслуги"),
-    "system": LazyGroup("medmost.features.acceptance.system_cli", help="Проверка файлов описания систем"),
-    "config": config_app,
-    "journal": LazyGroup("medmost.features.journal.cli", help="Выгрузка и проверка журнала аудита"),
-    "dead": dead_app,
-    "mapping": LazyGroup("medmost.features.mappings.cli", help="Сопоставление полей"),
-    "dictionaries": LazyGroup(
-        "medmost.features.documents.dictionaries.cli", help="Справочники НСИ для документов"
+    "link": LazyGroup("medmost.features.links.cli", help="Manage links between accounts and policies"),
+    "stage": LazyGroup("medmost.features.stages.cli", help="Manage the rollout stages"),
+    "channel": LazyGroup("medmost.features.stages.channel_cli", help="Manage the channels to Gosuslugi"),
+    "system": LazyGroup(
+        "medmost.features.acceptance.system_cli", help="Check systems defined in system files"
     ),
-    "documents": LazyGroup("medmost.features.documents.cli", help="Документы для РЭМД и их подписание"),
-    "brakes": LazyGroup("medmost.features.brakes.cli", help="Просмотр и снятие защитных остановок"),
-    "user": LazyGroup("medmost.features.users.cli", help="Пользователи веб-консоли"),
+    "config": config_app,
+    "journal": LazyGroup("medmost.features.journal.cli", help="Export and verify the audit log"),
+    "dead": dead_app,
+    "mapping": LazyGroup("medmost.features.mappings.cli", help="Manage field mappings"),
+    "dictionaries": LazyGroup(
+        "medmost.features.documents.dictionaries.cli", help="Manage the official dictionaries for documents"
+    ),
+    "documents": LazyGroup(
+        "medmost.features.documents.cli", help="Manage documents for REMD and their signatures"
+    ),
+    "brakes": LazyGroup("medmost.features.brakes.cli", help="Review and release safety stops"),
+    "user": LazyGroup("medmost.features.users.cli", help="Manage web console users"),
     "notify": LazyGroup(
         "medmost.features.notifications.cli",
-        help="Уведомления и инциденты",
+        help="Manage notifications and incidents",
     ),
-    "state": LazyGroup("medmost.features.state.cli", help="Обслуживание базы данных"),
-    "runs": LazyGroup("medmost.features.runs.cli", help="История сверок, планов и миграций"),
+    "state": LazyGroup("medmost.features.state.cli", help="Manage the database"),
+    "runs": LazyGroup("medmost.features.runs.cli", help="Inspect audits, plans and migrations"),
     "gate": LazyGroup(
         "medmost.features.stages.cli",
         "gate_app",
-        help="Критерии перехода на следующий этап",
+        help="Inspect the criteria for the next rollout stage",
     ),
     "entries": LazyGroup(
-        "medmost.features.double_entry.cli", help="Двойной ввод: сравнения, их разбор и статистика"
+        "medmost.features.double_entry.cli", help="Review double entry comparisons, verdicts and statistics"
     ),
-    "key": LazyGroup("medmost.features.keys.cli", help="Ключи шифрования базы данных"),
+    "key": LazyGroup("medmost.features.keys.cli", help="Manage the database encryption keys"),
 }
 
 
@@ -106,14 +110,14 @@ def options(
         str,
         typer.Option(
             "--lang",
-            help="язык вывода: ru или en (по умолчанию — язык локали, иначе ru)",
+            help="output language: ru or en (default: the locale's language, otherwise ru)",
             envvar="MEDMOST_LANG",
             show_default=False,
         ),
     ] = "ru",
     _version: Annotated[
         bool,
-        typer.Option("--version", help="показать версию и выйти", callback=_print_version, is_eager=True),
+        typer.Option("--version", help="print the version and exit", callback=_print_version, is_eager=True),
     ] = False,
 ) -> None:
     source = context.get_parameter_source("language")
@@ -125,18 +129,18 @@ def options(
 
 @app.command()
 def version(json: Json = False) -> None:
-    """Показать версию."""
+    """Print the version."""
     finish((0, {"version": __version__}), json, lambda result: out.print(result["version"]))
 
 
 @app.command()
 def completion(
     context: typer.Context,
-    shell: Annotated[Literal["bash", "zsh", "fish"], typer.Argument(help="командная оболочка")],
+    shell: Annotated[Literal["bash", "zsh", "fish"], typer.Argument(help="shell to complete in")],
 ) -> None:
-    """Вывести скрипт автодополнения для командной оболочки.
+    """Print a shell completion script.
 
-    Чтобы включить автодополнение в Bash, добавьте в ~/.bashrc строку: eval "$(medmost completion bash)"
+    To enable completion in Bash, add this line to ~/.bashrc: eval "$(medmost completion bash)"
     """
     from typer.completion import completion_init, shell_complete  # type: ignore[attr-defined]  # re-exported
 
@@ -149,13 +153,15 @@ app.command("demo")(demo)
 
 @app.command()
 def init(
-    folder: Annotated[Path, typer.Argument(help="каталог конфигурации")],
-    emias: Annotated[str, typer.Option("--emias", help="система вместо ЕМИАС, например fhir-r4")] = "emias",
+    folder: Annotated[Path, typer.Argument(help="configuration directory")],
+    emias: Annotated[
+        str, typer.Option("--emias", help="system to use instead of EMIAS, such as fhir-r4")
+    ] = "emias",
     json: Json = False,
 ) -> None:
-    """Создать каталог конфигурации.
+    """Create a configuration directory.
 
-    В нём будут ключ шифрования и примеры файлов. Все типы данных начинают с этапа observe.
+    It contains an encryption key and sample files. All data types start in stage observe.
     """
     from medmost.config import write_defaults
 
@@ -177,10 +183,9 @@ app.command("access")(access)
 
 @app.command("run")
 def run_(config: Config = None) -> None:
-    """Запустить сервис в одном процессе.
+    """Run the service in one process.
 
-    Процесс выполняет опрос и доставку, принимает вебхуки, отправляет уведомления и обслуживает
-    веб-консоль.
+    It handles polling, delivery, webhooks, notifications and the web console.
     """
     import asyncio
 
@@ -193,12 +198,12 @@ def run_(config: Config = None) -> None:
 
 @app.command()
 def worker(
-    roles: Annotated[str, typer.Option("--roles", help="роли через запятую, например poll,relay,deliver")],
+    roles: Annotated[str, typer.Option("--roles", help="comma-separated list, such as poll,relay,deliver")],
     config: Config = None,
 ) -> None:
-    """Запустить рабочий процесс с заданными ролями.
+    """Run a worker process with the given roles.
 
-    Требуется PostgreSQL.
+    Requires PostgreSQL.
     """
     import asyncio
 
@@ -218,18 +223,18 @@ app.command("accept")(accept)
 
 @app.command()
 def sync(config: Config = None, kind: Kind = None, json: Json = False) -> None:
-    """Опросить обе системы и отправить все изменения.
+    """Poll both systems and deliver all pending changes.
 
-    Код возврата 1, если возникли ошибки или данные не синхронизированы.
+    Exit with 1 if errors occur or data is still out of sync.
     """
     ask(config, SyncNow(kind=kind), json, print_synced)
 
 
 @app.command()
 def status(config: Config = None, json: Json = False) -> None:
-    """Показать состояние систем и типов данных.
+    """Show the status of both systems and each data type.
 
-    Код возврата 1, если система недоступна или данные не синхронизированы.
+    Exit with 1 if a system is unreachable or data is out of sync.
     """
     ask(config, ShowStatus(), json, print_status)
 
@@ -237,12 +242,12 @@ def status(config: Config = None, json: Json = False) -> None:
 @app.command()
 def shift(
     config: Config = None,
-    hours: Annotated[float, typer.Option(min=0.1, max=744, help="период отчёта в часах")] = 12.0,
+    hours: Annotated[float, typer.Option(min=0.1, max=744, help="how many hours to look back")] = 12.0,
     json: Json = False,
 ) -> None:
-    """Показать отчёт за смену.
+    """Print the shift handover report.
 
-    В отчёт входят сбои и их длительность, защитные остановки, отказы и действия пользователей.
+    It lists outages and their duration, safety stops, rejections and user actions.
     """
     ask(config, ShowShift(hours=hours), json, print_shift)
 
@@ -256,41 +261,41 @@ app.command("audit")(audit)
 @app.command()
 def pause(
     what: Annotated[
-        str | None, typer.Argument(help="тип данных или система: gosuslugi, emias (по умолчанию все)")
+        str | None, typer.Argument(help="data type or system: gosuslugi, emias (default: all)")
     ] = None,
     config: Config = None,
     reason: Annotated[
-        str, typer.Option("--reason", help="причина; отображается в веб-консоли и журнале аудита")
+        str, typer.Option("--reason", help="reason, shown in the web console and the audit log")
     ] = "",
     minutes: Annotated[
         int | None,
         typer.Option(
             "--minutes",
             min=1,
-            help="возобновить через указанное число минут (по умолчанию — по команде resume)",
+            help="resume after this many minutes (default: wait for resume)",
         ),
     ] = None,
     json: Json = False,
 ) -> None:
-    """Приостановить отправку; опрос продолжится."""
+    """Pause writes; polling continues."""
     act(config, SetPause(kind=what, paused=True, reason=reason, minutes=minutes), json)
 
 
 @app.command()
 def resume(
     what: Annotated[
-        str | None, typer.Argument(help="тип данных или система: gosuslugi, emias (по умолчанию все)")
+        str | None, typer.Argument(help="data type or system: gosuslugi, emias (default: all)")
     ] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Возобновить отправку."""
+    """Resume writes."""
     act(config, SetPause(kind=what, paused=False), json)
 
 
 @config_app.command("show")
 def config_show(config: Config = None, _json: AlwaysJson = False) -> None:
-    """Показать действующие настройки; секреты скрыты."""
+    """Print the effective settings, with secrets hidden."""
     from medmost.config import describe
 
     try:
@@ -305,23 +310,23 @@ app.command("erase")(erase)
 
 @app.command()
 def backup(
-    file: Annotated[Path, typer.Argument(help="файл резервной копии")],
+    file: Annotated[Path, typer.Argument(help="backup file")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Создать резервную копию базы данных без остановки сервиса."""
+    """Back up the database without stopping the service."""
     back_up_state(config, file, json)
 
 
 @app.command()
 def restore(
-    file: Annotated[Path, typer.Argument(help="файл резервной копии")],
+    file: Annotated[Path, typer.Argument(help="backup file")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Восстановить базу данных из резервной копии.
+    """Restore the database from a backup.
 
-    Прежняя база сохраняется в том же каталоге.
+    The previous database is saved in the same directory.
     """
     from medmost.features.state.restore import restore_state
 

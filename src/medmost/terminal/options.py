@@ -14,22 +14,22 @@ if TYPE_CHECKING:
     from medmost.domain.values.moscow_time import Span
 
 Config = Annotated[
-    Path | None, typer.Option("--config", help="каталог конфигурации", envvar="MEDMOST_CONFIG")
+    Path | None, typer.Option("--config", help="configuration directory", envvar="MEDMOST_CONFIG")
 ]
-Json = Annotated[bool, typer.Option("--json", help="вывести результат в JSON")]
-AlwaysJson = Annotated[bool, typer.Option("--json", help="ни на что не влияет: вывод всегда в JSON")]
-Kind = Annotated[str | None, typer.Option("--kind", help="только этот тип данных")]
-KindArgument = Annotated[str, typer.Argument(help="тип данных, например policy")]
-Clinic = Annotated[str | None, typer.Option("--clinic", help="только медицинская организация с этим OID")]
-Older = Annotated[float | None, typer.Option("--older", min=0, help="только старше указанного числа часов")]
+Json = Annotated[bool, typer.Option("--json", help="print JSON")]
+AlwaysJson = Annotated[bool, typer.Option("--json", help="has no effect, because the output is always JSON")]
+Kind = Annotated[str | None, typer.Option("--kind", help="only this data type")]
+KindArgument = Annotated[str, typer.Argument(help="data type, such as policy")]
+Clinic = Annotated[str | None, typer.Option("--clinic", help="only the clinic with this OID")]
+Older = Annotated[float | None, typer.Option("--older", min=0, help="only items older than this many hours")]
 _DATE_FORMATS = ["%Y-%m-%d", "%d.%m.%Y"]
 Since = Annotated[
     datetime | None,
-    typer.Option("--since", formats=_DATE_FORMATS, help="начиная с этой даты (по московскому времени)"),
+    typer.Option("--since", formats=_DATE_FORMATS, help="on or after this date (Moscow time)"),
 ]
 Until = Annotated[
     datetime | None,
-    typer.Option("--until", formats=_DATE_FORMATS, help="по эту дату включительно (по московскому времени)"),
+    typer.Option("--until", formats=_DATE_FORMATS, help="on or before this date (Moscow time)"),
 ]
 
 

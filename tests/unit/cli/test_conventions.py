@@ -106,7 +106,7 @@ def medmost(*args: str, **environ: str) -> str:
 
 def test_help_is_grouped_and_lists_aliases() -> None:
     output = medmost("-h", LC_ALL="en_US.UTF-8")
-    positions = [output.index(f"─ {section.en} ─") for section in SECTIONS]
+    positions = [output.index(f"─ {section.title} ─") for section in SECTIONS]
     assert positions == sorted(positions)
     assert "brakes, safety-stops" in output
     assert "<bool>" not in output

@@ -9,10 +9,11 @@ import sys
 import pytest
 import typer
 
-from medmost.cli.help import translate
+from medmost.cli.help import translate, translate_commands
 from medmost.cli.main import app
 
 CYRILLIC = re.compile("[а-яё]", re.IGNORECASE)
+LIST_OF_VALUES = re.compile(r"[a-z-]+(, [a-z-]+)+( …)?")
 
 
 def help_texts(command: object) -> list[str]:
@@ -30,6 +31,14 @@ def test_every_command_has_english_help(monkeypatch: pytest.MonkeyPatch) -> None
     texts = help_texts(command)
     assert len(texts) > 100
     assert [text for text in texts if CYRILLIC.search(text)] == []
+
+
+def test_every_command_has_russian_help() -> None:
+    command = typer.main.get_command(app)
+    translate_commands(command, "ru")
+    texts = [text for text in help_texts(command) if text and not LIST_OF_VALUES.fullmatch(text)]
+    assert len(texts) > 100
+    assert [text for text in texts if not CYRILLIC.search(text)] == []
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,7 @@ from markdown.extensions.toc import slugify_unicode
 
 from medmost.cli.main import app
 from medmost.console import manual
+from medmost.features.notifications.catalog import NOTIFICATIONS
 from medmost.i18n.texts import TEXTS
 from medmost.web.menu import GROUPS
 from medmost_stand import faults
@@ -119,11 +120,7 @@ def error_codes() -> set[str]:
     codes: set[str] = set()
     for path in (ROOT / "src").rglob("*.py"):
         codes |= set(CODE.findall(text_of(path)))
-    notifications = text_of(ROOT / "src/medmost/features/notifications/locale/notices.po")
-    codes |= {
-        f"MM-NTF-{name.upper()}"
-        for name in re.findall(r'^msgctxt "(\w+)_title"', notifications, re.MULTILINE)
-    }
+    codes |= {f"MM-NTF-{name.upper()}" for name in NOTIFICATIONS}
     check = text_of(ROOT / "src/medmost/features/checks/connectivity.py")
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:say|add_error)\(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}

@@ -19,17 +19,16 @@ from medmost.terminal.output import localized, out
 def accept(
     config: Config = None,
     report: Annotated[
-        Path | None, typer.Option("--report", help="каталог для протокола: HTML, JUnit, JSON")
+        Path | None, typer.Option("--report", help="directory for the report: HTML, JUnit, JSON")
     ] = None,
     read_only: Annotated[
-        bool, typer.Option("--read-only", help="не выполнять запись (для промышленной среды)")
+        bool, typer.Option("--read-only", help="skip writes, for use in production")
     ] = False,
     json: Json = False,
 ) -> None:
-    """Провести приёмочные испытания и удалить тестовые записи.
+    """Run the acceptance tests, then delete the test records.
 
-    Проверяются двусторонняя синхронизация, отсутствие дублей и обработка отказов. Код возврата 1, если
-    испытания не пройдены.
+    The tests cover two-way sync, duplicates and rejections. Exit with 1 if a test fails.
     """
     from medmost.features.acceptance.report import write_protocol
 

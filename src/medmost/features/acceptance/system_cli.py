@@ -22,10 +22,12 @@ app = typer.Typer()
 
 @app.command("check")
 def check(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="файл описания системы (YAML)")],
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="system file (YAML)")],
     json: Json = False,
 ) -> None:
-    """Проверить файл системы и перечислить гарантии, которые с ней недоступны. Запросы не отправляются."""
+    """Validate a system file and list the guarantees that medmost cannot provide with it. No requests are
+    sent.
+    """
     from medmost.systems.adapter.definition.capabilities import limits_of
     from medmost.systems.adapter.definition.load import load_system
 
@@ -51,18 +53,16 @@ def _check_with_mappings(system: SystemFile, file: Path) -> None:
 
 @app.command("try")
 def try_(
-    system: Annotated[str, typer.Argument(metavar="SYSTEM", help="gosuslugi или emias")],
-    kind: Annotated[str, typer.Option("--kind", help="тип данных для проверки")] = "policy",
-    write: Annotated[
-        bool, typer.Option("--write", help="создать, изменить и удалить тестовую запись")
-    ] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="разрешить запись в промышленной среде")] = False,
+    system: Annotated[str, typer.Argument(metavar="SYSTEM", help="gosuslugi or emias")],
+    kind: Annotated[str, typer.Option("--kind", help="data type to test with")] = "policy",
+    write: Annotated[bool, typer.Option("--write", help="create, update and delete a test record")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="allow writes in production")] = False,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Проверить гарантии системы тестовыми запросами.
+    """Test a system's guarantees with real requests.
 
-    Код возврата 1, если проверка не пройдена.
+    Exit with 1 if a test fails.
     """
     if system not in tuple(Side):
         raise typer.BadParameter(localized("укажите gosuslugi или emias", "specify gosuslugi or emias"))

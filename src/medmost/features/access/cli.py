@@ -23,19 +23,19 @@ if TYPE_CHECKING:
 
 def access(
     config: Config = None,
-    answers: Annotated[Path | None, typer.Option("--answers", help="файл TOML с ответами")] = None,
+    answers: Annotated[Path | None, typer.Option("--answers", help="TOML file with answers")] = None,
     set_: Annotated[
-        list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="задать один ответ")
+        list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="set one answer")
     ] = None,
     register: Annotated[
-        bool, typer.Option("--register", help="зарегистрироваться через API тестового стенда")
+        bool, typer.Option("--register", help="register through the simulator's API")
     ] = False,
     json: Json = False,
 ) -> None:
-    """Настроить доступ к системам и показать, чего не хватает.
+    """Set up access to both systems and list what is missing.
 
-    Мастер регистрации: ключ, запрос на сертификат, ключи API, секреты и адреса. Код возврата 1, если
-    регистрация не завершена.
+    Registration covers the key, certificate request, API keys, secrets and URLs. Exit with 1 if it is
+    incomplete.
     """
     import asyncio
 

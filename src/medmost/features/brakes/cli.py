@@ -26,34 +26,34 @@ app = typer.Typer()
 
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
-    """Показать активные защитные остановки и их причины.
+    """List the active safety stops and their causes.
 
-    Код возврата 1, если они есть.
+    Exit with 1 if there are any.
     """
     ask(config, ListBrakes(), json, print_brakes)
 
 
 @app.command("show")
 def show_held(
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из brakes list")],
-    after: Annotated[int | None, typer.Option(help="начать после этой записи")] = None,
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from brakes list")],
+    after: Annotated[int | None, typer.Option(help="start after this record")] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Показать изменения, задержанные защитной остановкой."""
+    """List the changes that a safety stop holds."""
     ask(config, ShowBrake(id=id_, after=after, limit=PAGE, values=True), json, print_held_changes)
 
 
 @app.command("release")
 def release(
-    ids: Annotated[list[int], typer.Argument(metavar="ID…", help="ID из brakes list")],
-    reason: Annotated[str | None, typer.Option(help="обоснование для журнала аудита")] = None,
-    only: Annotated[list[str] | None, typer.Option(help="только это изменение (ID из brakes show)")] = None,
-    kind: Annotated[str | None, typer.Option(help="только этот тип данных, если остановлены все")] = None,
+    ids: Annotated[list[int], typer.Argument(metavar="ID…", help="ID from brakes list")],
+    reason: Annotated[str | None, typer.Option(help="justification for the audit log")] = None,
+    only: Annotated[list[str] | None, typer.Option(help="only this change (an ID from brakes show)")] = None,
+    kind: Annotated[str | None, typer.Option(help="only this data type, if all are stopped")] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Снять защитные остановки и возобновить синхронизацию."""
+    """Release safety stops and resume synchronization."""
     if reason is None and not json and sys.stdin.isatty() and sys.stdout.isatty():
         reason = typer.prompt(localized("Обоснование", "Reason for resuming"), default="")
     request = ReleaseBrakes(ids=ids, reason=reason or "", only=only or [], kind=kind)

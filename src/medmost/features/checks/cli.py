@@ -21,13 +21,13 @@ def check(
     config: Config = None,
     report: Annotated[
         Path | None,
-        typer.Option("--report", help="сохранить отчёт для заявки на доступ в файл .html или .json"),
+        typer.Option("--report", help="write an .html or .json report for the access application"),
     ] = None,
     json: Json = False,
 ) -> None:
-    """Проверить подключение к системам и предложить исправления.
+    """Check the connection to both systems and suggest fixes.
 
-    Проверяются доступность, подписи, токены и образцы записей. Код возврата 1, если найдены ошибки.
+    The checks cover connectivity, signatures, tokens and sample records. Exit with 1 if one fails.
     """
     from medmost.features.checks.report import check_report_target, write_check_report
 

@@ -99,26 +99,24 @@ def print_conflict(row: dict[str, Any]) -> None:
         print_localized(ru, f"Similar conflicts: {row['alike']}. To resolve them all: {command} --alike")
 
 
-conflicts_app = typer.Typer(no_args_is_help=True, help="Просмотр и разрешение конфликтов")
+conflicts_app = typer.Typer(no_args_is_help=True, help="Review and resolve conflicts")
 
 
 @conflicts_app.command("list")
 def conflicts_list(
     config: Config = None,
     state: Annotated[str, typer.Option(help="open, decided, resolved, void")] = "open",
-    values: Annotated[
-        bool, typer.Option("--values", help="показать значения (персональные данные!)")
-    ] = False,
+    values: Annotated[bool, typer.Option("--values", help="show values (personal data!)")] = False,
     json: Json = False,
     kind: Kind = None,
-    field: Annotated[str | None, typer.Option(help="только это поле")] = None,
+    field: Annotated[str | None, typer.Option(help="only this field")] = None,
     clinic: Clinic = None,
     older: Older = None,
-    limit: Annotated[int, typer.Option(min=1, help="максимальное число строк")] = 1000,
+    limit: Annotated[int, typer.Option(min=1, help="maximum number of results")] = 1000,
 ) -> None:
-    """Показать конфликты, которые требуют решения.
+    """List the conflicts that need a decision.
 
-    Код возврата 0, даже если они есть.
+    Exit with 0 even if there are some.
     """
     if json:
         request = ListConflicts(
@@ -138,34 +136,32 @@ def conflicts_list(
 
 @conflicts_app.command("show")
 def conflicts_show(
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из conflicts list")],
-    values: Annotated[
-        bool, typer.Option("--values", help="показать значения (персональные данные!)")
-    ] = False,
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from conflicts list")],
+    values: Annotated[bool, typer.Option("--values", help="show values (personal data!)")] = False,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Показать значения обеих систем в конфликте, время и автора изменения."""
+    """Show each system's value in a conflict, with the time and author of the change."""
     ask(config, ShowConflict(id=id_, values=values), json, at_terminal=print_conflict)
 
 
 @conflicts_app.command("resolve")
 def conflicts_resolve(
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из conflicts list")],
-    take: Annotated[str | None, typer.Option(help="чьё значение принять: gosuslugi или emias")] = None,
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from conflicts list")],
+    take: Annotated[str | None, typer.Option(help="system whose value to accept: gosuslugi or emias")] = None,
     set_: Annotated[
         str | None,
-        typer.Option("--set", metavar="FIELD=VALUE", help="задать другое значение в обеих системах"),
+        typer.Option("--set", metavar="FIELD=VALUE", help="set another value in both systems"),
     ] = None,
     alike: Annotated[
-        bool, typer.Option("--alike", help="разрешить и все аналогичные конфликты (вместе с --take)")
+        bool, typer.Option("--alike", help="also resolve all equivalent conflicts (with --take)")
     ] = False,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Разрешить конфликт.
+    """Resolve a conflict.
 
-    Если запись за это время изменилась, решение отклоняется.
+    The decision is rejected if the record has changed in the meantime.
     """
     if (take is None) == (set_ is None) or take not in (None, "gosuslugi", "emias") or (alike and not take):
         print_error(
@@ -185,10 +181,10 @@ def conflicts_resolve(
 
 @conflicts_app.command("restore")
 def conflicts_restore(
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из conflicts list")],
-    take: Annotated[str, typer.Option(help="чьё прежнее значение верно: gosuslugi или emias")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from conflicts list")],
+    take: Annotated[str, typer.Option(help="system whose previous value is correct: gosuslugi or emias")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Восстановить перезаписанное значение в обеих системах."""
+    """Restore an overwritten value in both systems."""
     act(config, RestoreValue(id=id_, take=take), json)

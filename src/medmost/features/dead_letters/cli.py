@@ -37,16 +37,16 @@ def print_dead_letters(rows: list[dict[str, Any]]) -> None:
     print_localized(ru, "To retry: medmost dead retry ID; to discard: medmost dead drop ID")
 
 
-dead_app = typer.Typer(no_args_is_help=True, help="Изменения, не доставленные за 72 часа")
+dead_app = typer.Typer(no_args_is_help=True, help="Manage changes not delivered within 72 hours")
 
 
 @dead_app.command("list")
 def dead_list(
     config: Config = None, json: Json = False, kind: Kind = None, clinic: Clinic = None, older: Older = None
 ) -> None:
-    """Показать изменения, не доставленные за 72 часа.
+    """List the changes that were not delivered within 72 hours.
 
-    Код возврата 0, даже если они есть.
+    Exit with 0 even if there are some.
     """
     request = ListDead(kind=kind, clinic=clinic, older=older)
     ask(config, request, json, at_terminal=print_dead_letters)
@@ -54,22 +54,22 @@ def dead_list(
 
 @dead_app.command("retry")
 def dead_retry(
-    ids: Annotated[list[str], typer.Argument(help="ID из dead list")],
+    ids: Annotated[list[str], typer.Argument(help="IDs from dead list")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Повторить доставку."""
+    """Retry failed deliveries."""
     act(config, RetryDead(ids=ids), json)
 
 
 @dead_app.command("drop")
 def dead_drop(
-    ids: Annotated[list[str], typer.Argument(help="ID из dead list")],
+    ids: Annotated[list[str], typer.Argument(help="IDs from dead list")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Отменить доставку.
+    """Discard failed deliveries.
 
-    Запись в системе-получателе останется прежней, пока не изменится одна из двух записей.
+    The target record stays unchanged until either record changes.
     """
     act(config, DropDead(ids=ids), json)

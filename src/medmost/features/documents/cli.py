@@ -26,18 +26,18 @@ def list_(
     state: Annotated[str, typer.Option(help="unsigned, signed, sent, registered, refused")] = "unsigned",
     kind: Kind = None,
     clinic: Clinic = None,
-    doctor: Annotated[str | None, typer.Option(help="только этот врач: СНИЛС или фамилия")] = None,
+    doctor: Annotated[str | None, typer.Option(help="only this doctor: SNILS or last name")] = None,
     patient: Annotated[
-        str | None, typer.Option(help="только этот пациент: номер полиса, СНИЛС или ID записи")
+        str | None, typer.Option(help="only this patient: policy number, SNILS or record ID")
     ] = None,
     since: Since = None,
     until: Until = None,
-    limit: Annotated[int, typer.Option(help="максимальное число строк")] = 200,
+    limit: Annotated[int, typer.Option(help="maximum number of results")] = 200,
     json: Json = False,
 ) -> None:
-    """Показать документы, ожидающие подписи врача, начиная со старых.
+    """List the documents awaiting a doctor's signature, oldest first.
 
-    Код возврата 1, если они есть. Для других значений --state код возврата 0.
+    Exit with 1 if there are any. With any other --state, exit with 0.
     """
     request = ListDocuments(
         state=state, limit=limit, kind=kind, clinic=clinic, doctor=doctor, **days(since, until)
@@ -50,31 +50,29 @@ def list_(
 
 @app.command("check")
 def check(
-    kind: Annotated[str | None, typer.Argument(metavar="KIND", help="тип данных (по умолчанию все)")] = None,
+    kind: Annotated[str | None, typer.Argument(metavar="KIND", help="data type (default: all)")] = None,
     config: Config = None,
-    limit: Annotated[int, typer.Option(help="число последних записей каждого типа данных")] = 1000,
+    limit: Annotated[int, typer.Option(help="number of recent records to check per data type")] = 1000,
     json: Json = False,
 ) -> None:
-    """Проверить, хватает ли в записях данных для документов.
+    """Check records for missing values that documents require.
 
-    Ничего не сохраняется и не отправляется. Код возврата 1, если данных не хватает.
+    Nothing is stored or sent. Exit with 1 if any are missing.
     """
     ask(config, CheckDocuments(kind=kind, limit=limit), json, show_missing_data)
 
 
 @app.command("show")
 def show_(
-    what: Annotated[
-        str, typer.Argument(metavar="ID", help="ID документа или тип данных, если далее указан ключ")
-    ],
-    key: Annotated[str | None, typer.Argument(help="части ключа записи, разделённые символом |")] = None,
+    what: Annotated[str, typer.Argument(metavar="ID", help="document ID, or a data type if a key follows")],
+    key: Annotated[str | None, typer.Argument(help="parts of the record's key, joined by |")] = None,
     config: Config = None,
-    file: Annotated[Path | None, typer.Option("--file", help="сохранить документ в этот файл")] = None,
+    file: Annotated[Path | None, typer.Option("--file", help="write the document to this file")] = None,
     json: Json = False,
 ) -> None:
-    """Вывести документ или сформировать его по записи без отправки.
+    """Print a document, or preview a record's document without sending it.
 
-    Код возврата 1, если в записи не хватает данных.
+    Exit with 1 if values are missing.
     """
     if key is None and not what.isdecimal():
         raise typer.BadParameter(
@@ -103,12 +101,12 @@ def _write(content: bytes, file: Path | None) -> None:
 
 @app.command("sign")
 def sign(
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из documents list")],
-    file: Annotated[Path, typer.Argument(help="отсоединённая подпись врача (.sig, .p7s)")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from documents list")],
+    file: Annotated[Path, typer.Argument(help="the doctor's detached signature (.sig, .p7s)")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Загрузить подпись врача. Подпись организации добавляется автоматически."""
+    """Upload the doctor's signature. The organization's signature is added automatically."""
     act(config, SignDocument(id=id_, signature=read_limited(file, MAX_SIGNATURE_BYTES)), json)
 
 

@@ -23,7 +23,7 @@ from medmost.terminal.output import lang, localized, out, print_localized
 app = typer.Typer()
 
 Organization = Annotated[
-    str | None, typer.Option("--organization", help="только записи организации с этим OID")
+    str | None, typer.Option("--organization", help="only records of the organization with this OID")
 ]
 
 
@@ -35,13 +35,13 @@ def entries_list(
         str | None, typer.Option(help="waiting, equal, undecided, medmost, gosuslugi, emias …")
     ] = None,
     organization: Organization = None,
-    after: Annotated[int, typer.Option(help="начать после этого ID")] = 0,
-    limit: Annotated[int, typer.Option(help="максимальное число строк")] = 50,
+    after: Annotated[int, typer.Option(help="start after this ID")] = 0,
+    limit: Annotated[int, typer.Option(help="maximum number of results")] = 50,
     json: Json = False,
 ) -> None:
-    """Показать сравнения, которые требуют проверки.
+    """List the comparisons that need review.
 
-    Код возврата 1, если они есть. С --verdict код возврата 0.
+    Exit with 1 if there are any. With --verdict, exit with 0.
     """
     request = ListEntries(kind=kind, verdict=verdict, organization=organization, after=after, limit=limit)
     ask(config, request, json, _print_entries)
@@ -49,28 +49,28 @@ def entries_list(
 
 @app.command("show")
 def entries_show(
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из entries list")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from entries list")],
     config: Config = None,
     json: Json = False,
-    values: Annotated[
-        bool, typer.Option("--values", help="показать значения (персональные данные!)")
-    ] = False,
+    values: Annotated[bool, typer.Option("--values", help="show values (personal data!)")] = False,
 ) -> None:
-    """Показать сравнение: что записал бы medmost и что ввёл сотрудник."""
+    """Show one comparison: what medmost would have written and what staff entered."""
     ask(config, ShowEntry(id=id_, values=values), json, at_terminal=_print_entry)
 
 
 @app.command("judge")
 def entries_judge(
     verdict: Annotated[
-        str, typer.Argument(help="medmost, gosuslugi, emias, both-fine; на этапе shadow также right")
+        str, typer.Argument(help="medmost, gosuslugi, emias, both-fine; in shadow also right")
     ],
-    ids: Annotated[list[int], typer.Argument(metavar="IDS", help="ID из entries list")],
+    ids: Annotated[list[int], typer.Argument(metavar="IDS", help="ID from entries list")],
     config: Config = None,
     json: Json = False,
-    reason: Annotated[str, typer.Option("--reason", help="обоснование (хранится в зашифрованном виде)")] = "",
+    reason: Annotated[str, typer.Option("--reason", help="reason (stored encrypted)")] = "",
 ) -> None:
-    """Указать источник ошибки: medmost, ввод на Госуслугах, ввод в ЕМИАС или оба значения допустимы."""
+    """Record the source of an error: medmost, data entry in Gosuslugi or EMIAS, or none if both values are
+    acceptable.
+    """
     act(config, JudgeEntries(ids=ids, verdict=verdict, reason=reason), json)
 
 
@@ -79,12 +79,12 @@ def entries_corrections(
     config: Config = None,
     kind: Kind = None,
     organization: Organization = None,
-    file: Annotated[Path | None, typer.Option("--file", help="сохранить список в файл .xlsx")] = None,
+    file: Annotated[Path | None, typer.Option("--file", help="write the list to an .xlsx file")] = None,
     json: Json = False,
 ) -> None:
-    """Показать записи, которые должны исправить сотрудники.
+    """List the records that staff must correct.
 
-    Ключи записей замаскированы. Код возврата 1, если такие записи есть.
+    Keys are masked. Exit with 1 if there are any.
     """
     target = str(file.resolve()) if file else None
     request = ListCorrections(kind=kind, organization=organization, file=target, lang=lang())
@@ -93,13 +93,13 @@ def entries_corrections(
 
 @app.command("needed")
 def entries_needed(
-    number: Annotated[str, typer.Argument(metavar="NUMBER", help="номер полиса")],
+    number: Annotated[str, typer.Argument(metavar="NUMBER", help="policy number")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Проверить, нужен ли ещё двойной ввод для полиса.
+    """Check whether a policy still needs double entry.
 
-    В JSON: twice — нужен, once — записи синхронизирует medmost.
+    In JSON, "twice" means that it does, and "once" that medmost synchronizes its records.
     """
     ask(config, ShowNeeded(policy_number=number), json, at_terminal=_print_needed)
 
@@ -110,12 +110,12 @@ def entries_numbers(
     kind: Kind = None,
     by: Annotated[
         str,
-        typer.Option("--by", help="группировка (через запятую): kind, day, operation, organization, field"),
+        typer.Option("--by", help="group by (comma-separated): kind, day, operation, organization, field"),
     ] = "kind",
-    days: Annotated[int, typer.Option("--days", help="число дней; 0 — за всё время")] = 0,
+    days: Annotated[int, typer.Option("--days", help="number of days, or 0 for all time")] = 0,
     json: Json = False,
 ) -> None:
-    """Показать число сравнений, ошибок medmost и ошибок сотрудников."""
+    """Print the number of comparisons, medmost errors and staff errors."""
     ask(config, CountEntries(kind=kind, by=by.split(","), days=days), json, _print_statistics)
 
 

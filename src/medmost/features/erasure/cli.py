@@ -14,15 +14,15 @@ from medmost.terminal.output import print_localized
 
 
 def erase(
-    policy: Annotated[str, typer.Argument(help="текущий или прежний номер полиса")],
-    act: Annotated[Path, typer.Argument(help="файл для акта уничтожения")],
-    reason: Annotated[str, typer.Option("--reason", help="причина, указываемая в акте")],
+    policy: Annotated[str, typer.Argument(help="current or previous policy number")],
+    act: Annotated[Path, typer.Argument(help="file to write the erasure certificate to")],
+    reason: Annotated[str, typer.Option("--reason", help="reason to include in the certificate")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Безвозвратно уничтожить данные пациента.
+    """Permanently erase a patient's data.
 
-    Команда формирует акт уничтожения с выпиской из журнала аудита.
+    The command writes an erasure certificate with an extract from the audit log.
     """
     request = ErasePerson(policy=policy, file=str(act.resolve()), reason=reason)
     ask(config, request, json, show)

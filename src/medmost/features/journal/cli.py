@@ -30,29 +30,27 @@ def verify(
         list[Path] | None,
         typer.Argument(
             metavar="FILE",
-            help="выгрузки журнала и файлы контрольных точек (по умолчанию журнал этой установки)",
+            help="log exports and checkpoint files (default: this installation's audit log)",
         ),
     ] = None,
     keys: Annotated[
         list[Path] | None,
-        typer.Option("--key", help="открытый ключ в формате PEM; для прежних ключей повторите параметр"),
+        typer.Option("--key", help="public key in PEM format; repeat for previous keys"),
     ] = None,
     authority: Annotated[
         Path | None,
-        typer.Option(
-            "--authority", help="сертификат службы меток времени или её удостоверяющего центра в формате PEM"
-        ),
+        typer.Option("--authority", help="certificate of the timestamp service or its CA, in PEM format"),
     ] = None,
     digests: Annotated[
-        list[str] | None, typer.Option("--digest", help="хеш контрольной точки из уведомления")
+        list[str] | None, typer.Option("--digest", help="checkpoint digest from a notification")
     ] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Проверить целостность журнала аудита.
+    """Verify the integrity of the audit log.
 
-    Для проверки файлов не нужны ни конфигурация, ни база данных. Код возврата 1, если события изменены,
-    удалены или добавлены.
+    Verifying files needs no configuration or database. Exit with 1 if an entry was changed, removed or
+    inserted.
     """
     if not files:
         ask(config, VerifyJournal(), json, at_terminal=show_faults)
@@ -83,29 +81,27 @@ def _read_key(path: Path) -> PublicKey:
 def export(
     config: Config = None,
     act: Annotated[
-        str | None, typer.Option("--act", help="только эти действия: stage.set, migration.begin …")
+        str | None, typer.Option("--act", help="only these actions: stage.set, migration.begin …")
     ] = None,
-    who: Annotated[str | None, typer.Option("--actor", help="только действия этого пользователя")] = None,
+    who: Annotated[str | None, typer.Option("--actor", help="only this user's actions")] = None,
     way: Annotated[
-        str | None, typer.Option("--way", help="только эта трассировка (её ID указан в истории записи)")
+        str | None, typer.Option("--way", help="only this trace (the ID is in the record's history)")
     ] = None,
     to: Annotated[
         Path | None,
         typer.Option(
-            "--to", help="сохранить весь журнал с контрольными точками в файл для независимой проверки"
+            "--to", help="write the entire log and its checkpoints to a file that a third party can verify"
         ),
     ] = None,
     month: Annotated[
         str,
-        typer.Option(
-            "--month", metavar="YYYY-MM", help="вместе с --to: сохранить архив за один месяц (по UTC)"
-        ),
+        typer.Option("--month", metavar="YYYY-MM", help="with --to: write an archive of one month (in UTC)"),
     ] = "",
     json: Json = False,
 ) -> None:
-    """Выгрузить журнал аудита в формате JSON Lines, начиная с новых событий.
+    """Export the audit log as JSON Lines, newest first.
 
-    Ключи и значения записей пациентов в журнал не попадают.
+    It never contains keys or values of patient records.
     """
     if month and to is None:
         raise exit_for_error(Fatal("MM-CLI-EXPORT", "Для --month нужен --to", "--month requires --to"))
@@ -126,7 +122,7 @@ def export(
 
 @app.command("key")
 def key(config: Config = None, json: Json = False) -> None:
-    """Вывести открытый ключ для проверки контрольных точек журнала."""
+    """Print the public key that verifies the audit log's checkpoints."""
     code, pem = perform(config, ShowJournalKey())
     finish((code, {"public_key": pem}), json, lambda _: out.print(pem, end=""))
 

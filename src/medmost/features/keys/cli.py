@@ -21,19 +21,19 @@ def rotate(
         typer.Option(
             "--to",
             metavar="REF",
-            help="новый ключ: file:…, env:…, command:…, vault:… или pkcs11:… (иначе заменяется файл ключа)",
+            help="new key: file:…, env:…, command:…, vault:… or pkcs11:… (default: replace the key file)",
         ),
     ] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Сменить ключ без остановки сервиса. Если смена прервана, запустите команду повторно."""
+    """Rotate the key without stopping medmost. If interrupted, run it again to continue."""
     ask(config, RotateKey(to=to), json, print_rotation)
 
 
 @app.command("people")
 def people(config: Config = None, json: Json = False) -> None:
-    """Создать файл ключей пациентов для базы PostgreSQL. Сначала остановите остальные процессы."""
+    """Create the patient key file for a PostgreSQL database. Stop all other processes first."""
     ask(config, MakePeopleKeys(), json, print_patient_key_file)
 
 

@@ -31,7 +31,7 @@ from medmost.terminal.progress import show_progress
 app = typer.Typer()
 
 
-Values = Annotated[bool, typer.Option("--values", help="показать номера полисов (персональные данные!)")]
+Values = Annotated[bool, typer.Option("--values", help="show policy numbers (personal data!)")]
 
 
 PART_BYTES = 32 * 1024 * 1024
@@ -42,18 +42,18 @@ PART_BYTES = 32 * 1024 * 1024
 
 @app.command("add")
 def add(
-    oid: Annotated[str, typer.Option(help="учётная запись ЕСИА")],
-    policy: Annotated[str, typer.Option(help="номер полиса")],
-    consent: Annotated[Path, typer.Option(help="файл согласия")],
+    oid: Annotated[str, typer.Option(help="ESIA account")],
+    policy: Annotated[str, typer.Option(help="policy number")],
+    consent: Annotated[Path, typer.Option(help="consent file")],
     config: Config = None,
     birth_date: Annotated[
-        str, typer.Option(help="дата рождения из согласия, ДД.ММ.ГГГГ; сверяется с ЕМИАС")
+        str, typer.Option(help="birth date on the consent form, DD.MM.YYYY; checked against EMIAS")
     ] = "",
     json: Json = False,
 ) -> None:
-    """Подключить полис по бумажному согласию.
+    """Link a policy based on a paper consent.
 
-    Код возврата 1, если подключение отклонено.
+    Exit with 1 if the link is rejected.
     """
     row = {"oid": oid, "policy_number": policy, "birth_date": birth_date, "consent": _consent_of(consent)}
     _link(config, [row], json=json)
@@ -61,15 +61,14 @@ def add(
 
 @app.command("import")
 def import_(
-    file: Annotated[Path, typer.Argument(help="файл CSV или XLSX")],
+    file: Annotated[Path, typer.Argument(help="CSV or XLSX file")],
     config: Config = None,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="только показать, что будет подключено")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="only show what would be linked")] = False,
     json: Json = False,
 ) -> None:
-    """Подключить полисы по списку из файла CSV или XLSX.
+    """Link the policies listed in a CSV or XLSX file.
 
-    Столбцы: oid, policy_number, consent и необязательный birth_date. Код возврата 1, если есть
-    отклонённые строки.
+    The columns are oid, policy_number, consent and optionally birth_date. Exit with 1 if a row is rejected.
     """
     from medmost.features.links.consent_file import read_consents
     from medmost.features.links.consent_wording import count_wordings
@@ -96,17 +95,17 @@ def list_(
     config: Config = None,
     state: Annotated[str | None, typer.Option(help="active, suspended, waiting, refused, revoked")] = None,
     clinic: Annotated[
-        str | None, typer.Option(help="только пациенты, прикреплённые к поликлинике с этим OID")
+        str | None, typer.Option(help="only patients registered at the clinic with this OID")
     ] = None,
     patient: Annotated[
-        str | None, typer.Option(help="только этот пациент: номер полиса, СНИЛС или учётная запись ЕСИА")
+        str | None, typer.Option(help="only this patient: policy number, SNILS or ESIA account")
     ] = None,
     since: Since = None,
     until: Until = None,
     values: Values = False,
     json: Json = False,
 ) -> None:
-    """Показать подключения."""
+    """List links."""
     query = ListLinks(values=values, state=state, clinic=clinic, **days(since, until))
     if patient:
         consents = perform(config, FindLinks(patient))[1]
@@ -116,34 +115,34 @@ def list_(
 
 @app.command("follow")
 def follow(
-    pair: Annotated[int, typer.Argument(metavar="PAIR", parser=pair_id, help="ID пары нового полиса")],
+    pair: Annotated[int, typer.Argument(metavar="PAIR", parser=pair_id, help="pair ID of the new policy")],
     config: Config = None,
     json: Json = False,
     another: Annotated[
-        bool, typer.Option("--another", help="полис принадлежит другому человеку: не переносить подключение")
+        bool, typer.Option("--another", help="the policy belongs to someone else: do not extend the link")
     ] = False,
 ) -> None:
-    """Подтвердить, что новый полис принадлежит тому же гражданину, и перенести на него подключение."""
+    """Confirm that a new policy belongs to the linked citizen, and extend the link to it."""
     act(config, FollowLink(pair=pair, same=not another), json)
 
 
 @app.command("confirm")
 def confirm(
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из link list")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from link list")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Возобновить приостановленное подключение после проверки."""
+    """Resume a suspended link after checking it."""
     act(config, ConfirmLink(id=id_), json)
 
 
 @app.command("revoke")
 def revoke(
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из link list")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from link list")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Отозвать согласие: остановить синхронизацию медицинских записей и удалить их содержимое из базы."""
+    """Withdraw a consent: stop synchronizing medical records and erase their stored contents."""
     act(config, RevokeLink(id=id_), json)
 
 

@@ -55,9 +55,9 @@ def _one(config: Path | None, kind: str) -> KindMapping:
 
 @app.command("check")
 def check(config: Config = None, json: Json = False) -> None:
-    """Проверить сопоставления полей и их переопределения в каталоге конфигурации.
+    """Validate the mappings and their overlays in the configuration directory.
 
-    Выводятся все ошибки. Код возврата 2, если они есть.
+    All errors are listed. Exit with 2 if there are any.
     """
     from medmost.config.system_files import kind_folders, systems_in, use_titles, validate_definitions
     from medmost.mapping import mapping_hash
@@ -127,14 +127,14 @@ def _unfilled_fields(mapping: KindMapping) -> Iterator[str]:
 @app.command("try")
 def try_(
     kind: KindArgument,
-    file: Annotated[Path, typer.Argument(help="файл с записью в формате JSON")],
-    side: Annotated[Side, typer.Option("--from", help="система-источник записи")],
+    file: Annotated[Path, typer.Argument(help="file with a JSON record")],
+    side: Annotated[Side, typer.Option("--from", help="system that the record comes from")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Преобразовать запись в формат другой системы и обратно.
+    """Convert a record to the other system's format and back.
 
-    Выводятся все ошибки. Код возврата 1, если они есть.
+    All errors are listed. Exit with 1 if there are any.
     """
     from medmost.features.mappings.preview_cli import show_trial
     from medmost.mapping.preview import trial_answer, try_record
@@ -177,11 +177,11 @@ def _record(file: Path) -> tuple[Any, str]:
 
 @app.command("docs")
 def docs(
-    folder: Annotated[Path, typer.Argument(help="каталог для файлов")],
+    folder: Annotated[Path, typer.Argument(help="output directory")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Сохранить описание сопоставлений в Markdown, HTML и XLSX на русском и английском."""
+    """Write the mapping tables as Markdown, HTML and XLSX, in Russian and English."""
     from medmost.features.mappings.table_files import html, write_xlsx
     from medmost.features.mappings.tables import markdown
 
@@ -197,7 +197,7 @@ def docs(
 
 @app.command("schema")
 def schema(_json: AlwaysJson = False) -> None:
-    """Вывести JSON Schema файлов сопоставления для редактора."""
+    """Print the JSON Schema of mapping files, for use in an editor."""
     import orjson
 
     from medmost.features.mappings.reference import json_schema
@@ -208,14 +208,14 @@ def schema(_json: AlwaysJson = False) -> None:
 @app.command("diff")
 def diff(
     folder: Annotated[
-        Path | None, typer.Argument(metavar="DIR", help="каталог с сопоставлениями для сравнения")
+        Path | None, typer.Argument(metavar="DIR", help="directory with the mappings to compare")
     ] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Сравнить сопоставления полей с действующими и подсчитать затронутые записи.
+    """Compare mappings with the active ones and count the affected records.
 
-    Без каталога показываются изменения, ожидающие утверждения. Код возврата 1, если есть различия.
+    Without a directory, show the changes awaiting approval. Exit with 1 if there are differences.
     """
     from medmost.features.mappings.diff_cli import show_difference
 
@@ -225,23 +225,23 @@ def diff(
 
 @app.command("apply")
 def apply(
-    kind: Annotated[str | None, typer.Argument(help="тип данных (по умолчанию все)")] = None,
+    kind: Annotated[str | None, typer.Argument(help="data type (default: all)")] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Утвердить изменённое сопоставление полей и отправить задержанные изменения."""
+    """Approve the changed mapping of one or all data types, and send the held changes."""
     act(config, ApplyMappings(kind=kind), json)
 
 
 @app.command("crosswalk")
 def crosswalk(
-    name: Annotated[str, typer.Argument(help="имя таблицы соответствия кодов")],
+    name: Annotated[str, typer.Argument(help="name of the crosswalk")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Показать таблицу соответствия кодов и поля, в которых она используется.
+    """Show a crosswalk and the fields that use it.
 
-    Код возврата 1, если получены коды, которых нет в таблице.
+    Exit with 1 if received codes are missing from it.
     """
     from medmost.features.mappings.diff_cli import show_crosswalk
     from medmost.mapping.crosswalk import load_crosswalks
@@ -272,17 +272,15 @@ def crosswalk(
 @app.command("drift")
 def drift(
     patch: Annotated[
-        Path | None, typer.Option("--patch", help="сохранить предлагаемые переопределения в этот каталог")
+        Path | None, typer.Option("--patch", help="write the suggested overlays to this directory")
     ] = None,
-    end: Annotated[
-        list[int] | None, typer.Option("--end", help="закрыть изменение формата с этим ID")
-    ] = None,
+    end: Annotated[list[int] | None, typer.Option("--end", help="close the finding with this ID")] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Показать изменения формата записей, задержанные поля и неизвестные коды.
+    """List record format changes, held fields and unknown codes.
 
-    Код возврата 1, если есть задержанные поля.
+    Exit with 1 if a field is held.
     """
     from medmost.features.mappings.diff_cli import show_drift
 
@@ -315,16 +313,16 @@ def _write_patches(folder: Path, patches: dict[str, str]) -> list[str]:
 def show(
     kind: KindArgument,
     python: Annotated[
-        bool, typer.Option("--python", help="вывести скомпилированный код для обоих направлений")
+        bool, typer.Option("--python", help="print the compiled code for both directions")
     ] = False,
     yaml: Annotated[
         bool,
-        typer.Option("--yaml", help="вывести файл сопоставления как основу для собственного файла в kinds/"),
+        typer.Option("--yaml", help="print the mapping file, as a starting point for your own in kinds/"),
     ] = False,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Вывести сопоставление полей в виде таблицы, файла или скомпилированного кода."""
+    """Print a data type's mapping as a table, a file or compiled code."""
     from medmost.features.mappings.tables import markdown
     from medmost.mapping.load import OURS, kind_files
 

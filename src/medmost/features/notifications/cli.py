@@ -18,25 +18,25 @@ app = typer.Typer()
 
 @app.command("test")
 def send_test(config: Config = None, json: Json = False) -> None:
-    """Отправить тестовое уведомление всем получателям.
+    """Send a test notification to every recipient.
 
-    Код возврата 1, если доставка не удалась или получатели не настроены.
+    Exit with 1 if a delivery fails or there are no recipients.
     """
     ask(config, SendTestNotices(), json, print_test_results)
 
 
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
-    """Показать открытые инциденты.
+    """List open incidents.
 
-    Код возврата 1, если есть неподтверждённые.
+    Exit with 1 if any is unacknowledged.
     """
     ask(config, ListTroubles(), json, print_incidents)
 
 
 @app.command("ack")
 def ack(config: Config = None, json: Json = False) -> None:
-    """Подтвердить открытые инциденты и остановить эскалацию."""
+    """Acknowledge open incidents, which stops escalation to the next recipient."""
     act(config, AcknowledgeTroubles(), json)
 
 

@@ -1,4 +1,4 @@
-"""Render notification texts from `locale/notices.po`.
+"""Rendering of notifications.
 
 Notifications contain only systems, kinds, codes, counts and times. They never contain personal data.
 """
@@ -6,29 +6,27 @@ Notifications contain only systems, kinds, codes, counts and times. They never c
 from __future__ import annotations
 
 from datetime import datetime
-from functools import cache
-from pathlib import Path
 from types import MappingProxyType
+from typing import Final
 
+from medmost.features.notifications.catalog import NOTIFICATIONS
 from medmost.features.notifications.state import Event, Notification
 from medmost.i18n.brakes import DRIFTS, REASONS
-from medmost.i18n.catalog import Texts, load_catalog
+from medmost.i18n.labels import NoticeText
 from medmost.i18n.names import Lang, Titles, duration, format_moment, kind_name, system_name
 from medmost.logging import mask
 
-
-@cache
-def _texts() -> Texts:
-    """Load the catalog on first use, because most commands never send a notification."""
-    return load_catalog(Path(__file__).parent / "locale" / "notices.po")
+_CERTIFICATE_EXPIRY: Final = {
+    "MM-CERTIFICATE-DAY": NoticeText("Expires within a day"),
+    "MM-CERTIFICATE-MONTH": NoticeText("Expires within 30 days"),
+    "MM-CERTIFICATE-WEEK": NoticeText("Expires within 7 days"),
+}
 
 
 def render_test_notification(at: datetime, lang: Lang) -> Notification:
     """Render the test notification."""
-    texts = _texts()[lang]
-    return Notification(
-        code="MM-NTF-TRIAL", group="trial", title=texts["trial_title"], body=texts["trial_body"], at=at
-    )
+    title, body = (part.text(lang) for part in NOTIFICATIONS["trial"])
+    return Notification(code="MM-NTF-TRIAL", group="trial", title=title, body=body, at=at)
 
 
 def render_notification(
@@ -41,16 +39,18 @@ def render_notification(
     count: int = 1,
     titles: Titles = MappingProxyType({}),
 ) -> Notification:
-    """Render the notification for `event` from the catalog entries `<text>_title` and `<text>_body`.
+    """Render the notification for `event` from the entry `text` of `NOTIFICATIONS`.
 
     The incident started at `event.at`. For a recovery notification, `at` is the time when it ended.
     """
-    texts, reason = _texts()[lang], REASONS.get(event.code or "", REASONS["MM-BRAKE-DELETES"])
+    reason = REASONS.get(event.code or "", REASONS["MM-BRAKE-DELETES"])
+    expiry = _CERTIFICATE_EXPIRY.get(event.code or "", _CERTIFICATE_EXPIRY["MM-CERTIFICATE-MONTH"])
+    every_kind = NoticeText("all data types").text(lang)
     values = {
         "system": system_name(event.system, lang),
-        "kind": kind_name(event.object_kind, lang, titles) if event.object_kind else texts["every_kind"],
+        "kind": kind_name(event.object_kind, lang, titles) if event.object_kind else every_kind,
         "code": mask(event.code or "–"),
-        "cert": texts.get(event.code or "", texts["MM-CERTIFICATE-MONTH"]),
+        "cert": expiry.text(lang),
         "drift": DRIFTS.get(event.code or "", DRIFTS["MM-DRIFT-LOST"])[lang == "en"],
         "count": count,
         "place": f"{system_name(event.system, lang)}: " if event.system else "",
@@ -60,7 +60,7 @@ def render_notification(
         "until": format_moment(at, lang),
         "length": duration((at - event.at).total_seconds(), lang),
     }
-    title, body = (texts[f"{text}_{part}"].format(**values) for part in ("title", "body"))
+    title, body = (part.text(lang).format(**values) for part in NOTIFICATIONS[text])
     return Notification(
         code=f"MM-NTF-{text.upper()}", group=group, title=f"medmost: {title}", body=body, at=at
     )

@@ -127,7 +127,7 @@ def _summary_table(cards: list[dict[str, Any]]) -> Table:
     return pair_table
 
 
-pairs_app = typer.Typer(no_args_is_help=True, help="Просмотр записей и снятие блокировок")
+pairs_app = typer.Typer(no_args_is_help=True, help="Inspect and release records")
 
 
 @pairs_app.command("show")
@@ -135,19 +135,17 @@ def pairs_show(
     kind: Annotated[
         str,
         typer.Argument(
-            metavar="NUMBER", help="номер полиса, ID записи в любой из систем, ID пары или тип данных"
+            metavar="NUMBER", help="policy number, record ID in either system, pair ID or data type"
         ),
     ],
     key: Annotated[
-        str | None, typer.Argument(help="после типа данных: части ключа, разделённые символом |")
+        str | None, typer.Argument(help="after a data type: parts of the key, joined by |")
     ] = None,
     config: Config = None,
     json: Json = False,
-    values: Annotated[
-        bool, typer.Option("--values", help="показать значения (персональные данные!)")
-    ] = False,
+    values: Annotated[bool, typer.Option("--values", help="show values (personal data!)")] = False,
 ) -> None:
-    """Показать запись в обеих системах, запланированное действие и историю."""
+    """Show a record in both systems, the planned action and the history."""
     request = ShowPairs(kind=kind, key=key or "", values=values, titles=not json and sys.stdout.isatty())
     ask(config, request, json, at_terminal=print_pair)
 
@@ -160,12 +158,12 @@ def pairs_list(
     state: Annotated[
         str | None, typer.Option(help="ambiguous, quarantined, refused, invalid, foreign …")
     ] = None,
-    limit: Annotated[int, typer.Option(help="максимальное число строк")] = 200,
+    limit: Annotated[int, typer.Option(help="maximum number of results")] = 200,
     clinic: Clinic = None,
 ) -> None:
-    """Показать записи, которые требуют проверки: дубли, карантин, отказы и ошибки в данных.
+    """List the records that need review: duplicate, quarantined, rejected or invalid.
 
-    Код возврата 1, если они есть.
+    Exit with 1 if there are any.
     """
     request = ListPairs(kind=kind, state=state, limit=limit, clinic=clinic)
     ask(config, request, json, at_terminal=print_review_list)
@@ -173,17 +171,18 @@ def pairs_list(
 
 @pairs_app.command("release")
 def pairs_release(
-    kind: Annotated[str | None, typer.Argument(help="тип данных, например policy")] = None,
-    key: Annotated[str | None, typer.Argument(help="части ключа, разделённые символом |")] = None,
+    kind: Annotated[str | None, typer.Argument(help="data type, such as policy")] = None,
+    key: Annotated[str | None, typer.Argument(help="parts of the key, separated by |")] = None,
     config: Config = None,
     json: Json = False,
     pair: Annotated[
-        int | None, typer.Option("--pair", parser=pair_id, metavar="ID", help="ID пары из medmost pairs list")
+        int | None,
+        typer.Option("--pair", parser=pair_id, metavar="ID", help="pair ID from medmost pairs list"),
     ] = None,
 ) -> None:
-    """Снять блокировку с записи (дубль или другой пациент) после устранения причины.
+    """Release a held record (a duplicate or patient mismatch) after fixing the cause.
 
-    Код возврата 1, если запись по-прежнему требует проверки.
+    Exit with 1 if it still needs review.
     """
     if pair is None and (kind is None or key is None):
         raise typer.BadParameter(localized("нужны ТИП и КЛЮЧ или --pair", "specify KIND and KEY, or --pair"))

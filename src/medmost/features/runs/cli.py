@@ -15,40 +15,40 @@ from medmost.terminal.output import localized, out, print_localized
 app = typer.Typer()
 
 
-RunTypeArgument = Annotated[str, typer.Argument(help="audit, plan или migration")]
+RunTypeArgument = Annotated[str, typer.Argument(help="audit, plan or migration")]
 
 
 @app.command("list")
 def list_(
     what: RunTypeArgument = "audit",
     config: Config = None,
-    limit: Annotated[int, typer.Option(min=0, help="максимальное число строк")] = 20,
+    limit: Annotated[int, typer.Option(min=0, help="maximum number of results")] = 20,
     json: Json = False,
 ) -> None:
-    """Показать последние запуски, начиная с новых."""
+    """List recent runs, newest first."""
     ask(config, ListRuns(what=what, limit=limit), json, print_runs)
 
 
 @app.command("show")
 def show(
     what: RunTypeArgument,
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из runs list")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from runs list")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Показать запуск и его отчёт."""
+    """Show one run and its report."""
     ask(config, ShowRun(what=what, id=id_), json, at_terminal=print_run)
 
 
 @app.command("sign")
 def sign(
     what: RunTypeArgument,
-    id_: Annotated[int, typer.Argument(metavar="ID", help="ID из runs list")],
+    id_: Annotated[int, typer.Argument(metavar="ID", help="ID from runs list")],
     config: Config = None,
     json: Json = False,
-    by: Annotated[str, typer.Option("--by", help="ФИО и должность утверждающего")] = "",
+    by: Annotated[str, typer.Option("--by", help="signer's name and job title")] = "",
 ) -> None:
-    """Утвердить результат запуска. Подпись и хеш отчёта сохраняются в журнале аудита."""
+    """Sign off a run's result. The audit log stores the signature and the report's digest."""
     act(config, SignRun(what=what, id=id_, by=by), json)
 
 

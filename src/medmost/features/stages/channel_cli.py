@@ -13,5 +13,5 @@ app = typer.Typer()
 
 @app.command("forget")
 def channel_forget(kind: KindArgument, config: Config = None, json: Json = False) -> None:
-    """Сбросить связи остановленного типа данных с записями Госуслуг, чтобы сменить его канал."""
+    """Remove a stopped data type's pairings with Gosuslugi records, so that it can use another channel."""
     act(config, ForgetChannel(kind=kind), json)

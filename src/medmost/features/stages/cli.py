@@ -21,36 +21,36 @@ gate_app = typer.Typer()
 
 @app.command("show")
 def stage_show(config: Config = None, json: Json = False) -> None:
-    """Показать этапы типов данных и переходы, ожидающие утверждения."""
+    """Show each data type's stage and the proposals awaiting approval."""
     ask(config, ShowStages(), json, at_terminal=print_stages)
 
 
 @app.command("set")
 def stage_set(
     kind: KindArgument,
-    stage: Annotated[str, typer.Argument(help="новый этап, например shadow или full")],
+    stage: Annotated[str, typer.Argument(help="new stage, such as shadow or full")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Сменить этап. Переход, расширяющий запись, должен утвердить другой пользователь."""
+    """Change the stage. A change that allows more writes needs another user's approval."""
     ask(config, SetStage(kind=kind, stage=stage), json, at_terminal=print_stage_change)
 
 
 @app.command("approve")
 def stage_approve(kind: KindArgument, config: Config = None, json: Json = False) -> None:
-    """Утвердить смену этапа, предложенную другим пользователем."""
+    """Approve a stage change that another user proposed."""
     ask(config, ApproveStage(kind=kind), json, at_terminal=print_stage_change)
 
 
 @gate_app.command("show")
 def gate_show(
-    kind: Annotated[str | None, typer.Argument(help="тип данных (по умолчанию все)")] = None,
+    kind: Annotated[str | None, typer.Argument(help="data type (default: all)")] = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Показать критерии перехода, их пороги и текущие значения.
+    """Show each criterion with its threshold and current value.
 
-    Код возврата 1, если выполнены не все критерии.
+    Exit with 1 if any is not met.
     """
     ask(config, ShowGates(kind=kind), json, print_gates)
 

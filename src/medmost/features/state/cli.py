@@ -54,11 +54,11 @@ app = typer.Typer()
 
 @app.command("move")
 def move(
-    to: Annotated[str, typer.Argument(help="адрес вида postgresql://USER@HOST/DATABASE")],
+    to: Annotated[str, typer.Argument(help="URL such as postgresql://USER@HOST/DATABASE")],
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Перенести данные из SQLite в пустую базу PostgreSQL."""
+    """Copy the SQLite database to an empty PostgreSQL database."""
     moved = _move(load_command_config(config), to)
     if json:
         finish((0, {"rows": moved}), json)
@@ -97,7 +97,7 @@ def _move(config: Settings, to: str) -> int:
 
 @app.command("restored")
 def restored(config: Config = None, json: Json = False) -> None:
-    """Подготовить базу после pg_restore: заново сравнить все записи и исключить повтор ID пар."""
+    """Run after pg_restore: make the next polling cycle compare everything, and prevent reuse of pair IDs."""
     import asyncio
 
     asyncio.run(_restored(load_command_config(config)))
@@ -125,7 +125,7 @@ async def _restored(config: Settings) -> None:
 
 @app.command("size")
 def size(json: Json = False, config: Config = None) -> None:
-    """Показать размер таблиц базы данных, чтобы выбрать сроки хранения (keep.*)."""
+    """Show the size of each database table, to help choose retention periods (keep.*)."""
     import asyncio
 
     import msgspec
@@ -144,7 +144,9 @@ def size(json: Json = False, config: Config = None) -> None:
 
 @app.command("retention")
 def retention(json: Json = False, config: Config = None) -> None:
-    """Показать сроки хранения, объём данных и что удалит ближайшая очистка. Команда ничего не удаляет."""
+    """Show each data class's retention period, its size and what the next cleanup will delete. The command
+    deletes nothing.
+    """
     import asyncio
     import time
     from functools import partial

@@ -17,8 +17,10 @@ from medmost.terminal.output import err, localized, out, print_localized
 app = typer.Typer()
 
 
-NameArgument = Annotated[str, typer.Argument(help="имя пользователя")]
-SnilsOption = Annotated[str, typer.Option("--snils", help="СНИЛС врача: он видит только свои документы")]
+NameArgument = Annotated[str, typer.Argument(help="user name")]
+SnilsOption = Annotated[
+    str, typer.Option("--snils", help="a doctor's SNILS; the doctor sees only their own documents")
+]
 RoleOption = Annotated[str | None, typer.Option("--role", help=", ".join(Role))]
 
 
@@ -29,13 +31,13 @@ def add(
     config: Config = None,
     json: Json = False,
     organization: Annotated[
-        str, typer.Option("--organization", help="OID организации, записи которой видит регистратор")
+        str, typer.Option("--organization", help="OID of the organization whose records the clerk can see")
     ] = "",
     snils: SnilsOption = "",
 ) -> None:
-    """Создать пользователя.
+    """Create a user.
 
-    Пароль запрашивается в терминале или читается из первой строки стандартного ввода.
+    The password is prompted for in a terminal, or read from the first line of standard input.
     """
     role = role or _prompt_role(name)
     request = AddUser(name=name, role=role, password=_read_password(), organization=organization, snils=snils)
@@ -44,25 +46,25 @@ def add(
 
 @app.command("passwd")
 def passwd(name: NameArgument, config: Config = None, json: Json = False) -> None:
-    """Сменить пароль и завершить сеансы пользователя."""
+    """Change a user's password and end their sessions."""
     act(config, SetPassword(name=name, password=_read_password()), json)
 
 
 @app.command("forget-code")
 def forget_code(name: NameArgument, config: Config = None, json: Json = False) -> None:
-    """Сбросить второй фактор (например, при потере телефона) и завершить сеансы пользователя."""
+    """Reset the second factor of a user who has lost their phone, and end their sessions."""
     act(config, ForgetCode(name=name), json)
 
 
 @app.command("role")
 def role_(
     name: NameArgument,
-    role: Annotated[str, typer.Argument(help="новая роль, например operator")],
+    role: Annotated[str, typer.Argument(help="new role, such as operator")],
     config: Config = None,
     json: Json = False,
     snils: SnilsOption = "",
 ) -> None:
-    """Изменить роль пользователя. Она действует со следующего запроса."""
+    """Change a user's role, effective from their next request."""
     act(config, SetRole(name=name, role=role, snils=snils), json)
 
 
@@ -71,15 +73,15 @@ def disable(
     name: NameArgument,
     config: Config = None,
     json: Json = False,
-    enable: Annotated[bool, typer.Option("--enable", help="разблокировать учётную запись")] = False,
+    enable: Annotated[bool, typer.Option("--enable", help="enable the account again")] = False,
 ) -> None:
-    """Заблокировать учётную запись."""
+    """Disable an account."""
     act(config, DisableUser(name=name, enable=enable), json)
 
 
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
-    """Показать пользователей и их роли."""
+    """List users and their roles."""
     ask(config, ListUsers(), json, print_users)
 
 

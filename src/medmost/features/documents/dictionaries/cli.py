@@ -25,15 +25,17 @@ MAX_BATCH_CELLS = 400_000
 
 @app.command("load")
 def load(
-    paths: Annotated[list[Path], typer.Argument(metavar="PATH…", help="файлы или каталоги")],
+    paths: Annotated[list[Path], typer.Argument(metavar="PATH…", help="files or directories")],
     config: Config = None,
-    older: Annotated[bool, typer.Option("--older", help="разрешить загрузку более старой версии")] = False,
+    older: Annotated[
+        bool, typer.Option("--older", help="allow a version older than the current one")
+    ] = False,
     json: Json = False,
 ) -> None:
-    """Загрузить справочники из файлов.
+    """Load dictionaries from files.
 
-    Форматы: JSON портала НСИ (passport и data) или CSV с index.json. Код возврата 1, если пропущена
-    устаревшая версия.
+    The formats are the registry's JSON (passport and data) and CSV with index.json. Exit with 1 if an older
+    version is skipped.
     """
     from medmost.features.documents.dictionaries.readers import read_dictionaries
 
@@ -49,9 +51,9 @@ def load(
 
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
-    """Показать загруженные справочники и их версии.
+    """List the loaded dictionaries and their versions.
 
-    Код возврата 1, если шаблонам документов не хватает справочников.
+    Exit with 1 if a document template needs one that is missing.
     """
     ask(config, ListDictionaries(), json, show)
 

@@ -20,20 +20,21 @@ from medmost.terminal.output import lang, localized, out, print_localized
 def migrate(
     config: Config = None,
     kind: Kind = None,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="показать план, ничего не записывая")] = False,
-    resume: Annotated[bool, typer.Option("--resume", help="возобновить прерванную миграцию")] = False,  # noqa: ARG001  # resuming is automatic
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="print the plan without writing anything")
+    ] = False,
+    resume: Annotated[bool, typer.Option("--resume", help="resume an interrupted migration")] = False,  # noqa: ARG001  # resuming is automatic
     report: Annotated[
-        Path | None, typer.Option("--report", help="сохранить план в файл .html, .xlsx или .json")
+        Path | None, typer.Option("--report", help="write the plan to an .html, .xlsx or .json file")
     ] = None,
     per_minute: Annotated[
-        int | None, typer.Option("--per-minute", min=1, help="максимальное число запросов в минуту")
+        int | None, typer.Option("--per-minute", min=1, help="maximum number of requests per minute")
     ] = None,
     json: Json = False,
 ) -> None:
-    """Выполнить начальную синхронизацию всех записей.
+    """Run the initial synchronization of all records.
 
-    Прерванная миграция возобновляется автоматически. Код возврата 1, если остались расхождения или
-    возникли ошибки.
+    An interrupted migration resumes automatically. Exit with 1 if differences remain or errors occur.
     """
     if report is not None and not dry_run:
         raise typer.BadParameter(localized("--report требует --dry-run", "--report requires --dry-run"))
@@ -48,27 +49,27 @@ def migrate(
 def audit(
     config: Config = None,
     kind: Kind = None,
-    repair: Annotated[bool, typer.Option("--repair", help="исправить найденные расхождения")] = False,
+    repair: Annotated[bool, typer.Option("--repair", help="fix the differences")] = False,
     report: Annotated[
-        Path | None, typer.Option("--report", help="сохранить отчёт в файл .html, .xlsx или .json")
+        Path | None, typer.Option("--report", help="write the report to an .html, .xlsx or .json file")
     ] = None,
     period: Annotated[
         int | None,
-        typer.Option("--period", help="сравнить итоги сверок за указанное число дней с предыдущим периодом"),
+        typer.Option("--period", help="compare the audit results of this many days with the previous period"),
     ] = None,
     scope: Annotated[
         Scope,
         typer.Option(
             "--scope",
-            help="full: все записи; sliced: все записи по частям во всех рабочих процессах; "
-            "nightly: недавние изменения и очередная часть остальных записей",
+            help="full: all records; sliced: all records, in slices shared among the workers; "
+            "nightly: recent changes and the next share of the other records",
         ),
     ] = "full",
     json: Json = False,
 ) -> None:
-    """Сверить данные в обеих системах по ключам и полям.
+    """Compare both systems by key and field.
 
-    Код возврата 1, если найдены новые расхождения или --repair исправил не все.
+    Exit with 1 if there are new differences, or if --repair leaves some.
     """
     target = str(report.resolve()) if report else None
     if period is not None:

@@ -1,0 +1,220 @@
+"""The title and body of each notification. Its code is `MM-NTF-` followed by its name in capitals.
+
+`texts.render_notification` lists the available placeholders.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.i18n.labels import NoticeText
+
+NOTIFICATIONS: Final = {
+    "anchor": (
+        NoticeText("the journal checkpoint is not stored externally"),
+        NoticeText(
+            "{since}: a journal checkpoint could not be sent off this machine ({code}).\n"
+            "medmost is retrying. Until it succeeds, the latest journal entries could be removed "
+            "undetected.\n"
+            "What to do: run `medmost check` to find the cause."
+        ),
+    ),
+    "audit": (
+        NoticeText("an audit has found differences, {kind}"),
+        NoticeText(
+            "{since}: an audit found previously undetected differences between the systems ({code}).\n"
+            "What to do: `medmost runs list audit` shows the audit, `medmost runs show audit ID` "
+            "shows each record and its planned repair, and `medmost audit --repair` fixes them."
+        ),
+    ),
+    "brake": (
+        NoticeText("{place}safety stop triggered for {kind}"),
+        NoticeText(
+            "{since}: {why} ({code}).\n"
+            "Nothing is sent until an operator reviews it. Polling continues.\n"
+            "What to do: {advice}."
+        ),
+    ),
+    "certificate": (
+        NoticeText("{system}: the signing certificate expires soon"),
+        NoticeText(
+            "{cert} ({code}).\n"
+            "After it expires, the system will not issue tokens and synchronization with it will "
+            "stop.\n"
+            "What to do: get a new certificate and register it: medmost access, then medmost check."
+        ),
+    ),
+    "checkpoint": (
+        NoticeText("journal digest"),
+        NoticeText(
+            "{since}: {code}\n"
+            "Keep this notification outside medmost. Pass its digest to `medmost journal verify "
+            "--digest` to verify\n"
+            "that the journal up to this time is unchanged."
+        ),
+    ),
+    "clear": (
+        NoticeText("{system} is back"),
+        NoticeText(
+            "The system did not respond from {since} to {until} ({length}).\n"
+            "Pending changes are being sent. No action is needed."
+        ),
+    ),
+    "corrected": (
+        NoticeText("{place}record reassigned to another patient, {kind} ({count})"),
+        NoticeText(
+            "Since {since}, the system has reassigned records to another patient: {count} ({code}). "
+            "Data type: {kind}.\n"
+            "In the other system, each record is removed from the previous patient and created for "
+            "the correct one if their policy is linked.\n"
+            "What to do: the previous patient may have seen someone else's data, so decide whether "
+            "this must be reported. `medmost conflicts list` shows the records that need a decision."
+        ),
+    ),
+    "disk": (
+        NoticeText("low disk space"),
+        NoticeText(
+            "{since}: the disk that holds the database is almost full ({code}).\n"
+            "If it fills up, medmost stops without losing data.\n"
+            "What to do: free up space or move the database."
+        ),
+    ),
+    "disputed": (
+        NoticeText("a citizen reported another person's record, {kind} ({count})"),
+        NoticeText(
+            "Since {since}, citizens have reported records that are not theirs: {count} ({code}). "
+            "Data type: {kind}.\n"
+            "The records are hidden and are no longer sent. One patient's data may have been "
+            "disclosed to another.\n"
+            "Review “Citizen reports” in the web console, and decide whether to report an incident."
+        ),
+    ),
+    "drift": (
+        NoticeText("{system}: the record format has changed, {kind}"),
+        NoticeText(
+            "{since}: {drift} ({code}). Data type: {kind}.\n"
+            "This field is no longer synchronized and keeps its last known value. Other fields are "
+            "not affected.\n"
+            "What to do: `medmost mapping drift` shows the field, and with --patch proposes a "
+            "mapping."
+        ),
+    ),
+    "fresh": (
+        NoticeText("{system}: {kind} are up to date again"),
+        NoticeText("{kind} were not read from {since} to {until} ({length}). No action is needed."),
+    ),
+    "insurance": (
+        NoticeText("policies differ from ФЕРЗЛ ({count})"),
+        NoticeText(
+            "Since {since}, ФЕРЗЛ and EMIAS have reported different data for linked policies: {count} "
+            "({code}).\n"
+            "Synchronization continues.\n"
+            "What to do: in the web console, open Needs review and the tab “ФЕРЗЛ differs”, and check "
+            "the policy with its holder."
+        ),
+    ),
+    "link": (
+        NoticeText("links need review ({count})"),
+        NoticeText(
+            "Since {since}, links were suspended or stopped covering a policy: {count} ({code}).\n"
+            "A policy describes another person or was deleted, a death was reported, or a "
+            "representative's consent has ended. Personal records are not sent.\n"
+            "What to do: `medmost link list --state suspended` shows the reasons, and `medmost pairs "
+            "list` shows the held records."
+        ),
+    ),
+    "outage": (
+        NoticeText("{system} is unreachable"),
+        NoticeText(
+            "The system has not responded since {since}.\n"
+            "Nothing is lost: changes are queued and will be sent when it is back.\n"
+            "What to do: unless this is planned maintenance, contact the system's on-call staff."
+        ),
+    ),
+    "page": (
+        NoticeText("{system}: invalid response, {kind}"),
+        NoticeText(
+            "Since {since}, the system has returned invalid responses ({code}). Polling of {kind} is "
+            "retried from the same position.\n"
+            "What to do: if the problem persists, contact the system's on-call staff."
+        ),
+    ),
+    "reading": (
+        NoticeText("unusually many records were opened ({count})"),
+        NoticeText(
+            "Since {since}, a user has opened an unusually large number of records in the console: "
+            "{count} ({code}).\n"
+            "The journal shows the user and the reason: see the actions cards.many and cards.reason.\n"
+            "What to do: ask the user. If there is no valid reason, disable the account: `medmost "
+            "user disable NAME`."
+        ),
+    ),
+    "refused": (
+        NoticeText("{system}: {code} for {kind} ({count})"),
+        NoticeText(
+            "Since {since}, the system has permanently rejected writes: {count}. Data type: {kind}, "
+            "code: {code}.\n"
+            "These records need review and are not retried until they change.\n"
+            "What to do: open Needs review in the web console."
+        ),
+    ),
+    "registry": (
+        NoticeText("РЭМД is rejecting an organization's documents"),
+        NoticeText(
+            "{since}: РЭМД is rejecting an organization's documents ({code}). Signed documents are "
+            "queued, and none are lost.\n"
+            "medmost retries with one document at least every 15 minutes and will resume "
+            "automatically.\n"
+            "What to do: correct the organization's registration with РЭМД. `medmost documents list` "
+            "shows the cause."
+        ),
+    ),
+    "secret": (
+        NoticeText("{place}a key or password has to be changed"),
+        NoticeText(
+            "{since}: a key or password used for authentication expires soon.\n"
+            "What to do: run `medmost check` to identify it, then replace it. No restart is needed."
+        ),
+    ),
+    "stale": (
+        NoticeText("{system}: {kind} are out of date"),
+        NoticeText(
+            "{since}: {kind} have not been read completely for a long time, although the system "
+            "responds ({code}).\n"
+            "What to do: run `medmost status`. If the system is throttling requests, ask its staff "
+            "about the rate limit."
+        ),
+    ),
+    "still": (
+        NoticeText("the migration has stalled"),
+        NoticeText(
+            "The migration has made no progress since {since} ({code}).\n"
+            "Nothing is lost.\n"
+            "What to do: `medmost status` shows whether both systems respond, and `medmost migrate "
+            "--resume` continues from the same position."
+        ),
+    ),
+    "stranger": (
+        NoticeText("{place}another patient's data was returned, {kind} ({count})"),
+        NoticeText(
+            "Since {since}, known records have been returned with another patient's data: {count} "
+            "({code}). Data type: {kind}.\n"
+            "This data was not stored or sent, and the records are quarantined.\n"
+            "What to do: list them with `medmost pairs list --state quarantined` and contact the "
+            "system's on-call staff. Once it returns the correct patient, run `medmost pairs "
+            "release`."
+        ),
+    ),
+    "token": (
+        NoticeText("{system}: access denied"),
+        NoticeText(
+            "Since {since}, the system has not issued or accepted a token ({code}).\n"
+            "Synchronization with it has stopped.\n"
+            "What to do: check the API key, secret, signature and certificate with `medmost check`."
+        ),
+    ),
+    "trial": (
+        NoticeText("medmost: test notification"),
+        NoticeText("This is a test. Notifications from medmost reach you, and no action is needed."),
+    ),
+}

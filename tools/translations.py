@@ -17,9 +17,11 @@ from pathlib import Path
 from string import Formatter
 from typing import NamedTuple
 
+import jinja2
 from babel.messages.catalog import Catalog
 from babel.messages.pofile import read_po, write_po
 from hatch_build import LOCALE, compile_catalogs
+from jinja2.ext import extract_from_ast
 
 ROOT = Path(__file__).parent.parent
 PACKAGES = (ROOT / "src" / "medmost", ROOT / "src" / "medmost_demo")
@@ -75,6 +77,22 @@ def python_messages(functions: Mapping[str, tuple[str, ...]]) -> Iterator[Entry]
             yield Entry(texts.get("context"), texts["message"], texts.get("plural"))
 
 
+def template_messages(paths: Iterable[Path]) -> Iterator[Entry]:
+    """Yield the messages that Jinja templates pass to `_` and `pgettext`."""
+    for path in paths:
+        template = jinja2.Environment(autoescape=True).parse(path.read_text(encoding="utf-8"))
+        for line, name, arguments in extract_from_ast(template, ("_", "pgettext")):
+            texts = arguments if isinstance(arguments, tuple) else (arguments,)
+            if None in texts:
+                raise SystemExit(f"{path}:{line}: {name}() requires string literals")
+            yield Entry(texts[0] if name == "pgettext" else None, str(texts[-1]))
+
+
+def citizen_messages() -> Iterator[Entry]:
+    yield from python_messages({"CitizenLabel": ("message",)})
+    yield from template_messages(PACKAGES[0].glob("features/citizen/templates/citizen/*.html"))
+
+
 def help_messages() -> Iterator[Entry]:
     """Yield the help texts of all commands and options, and the headings of the help."""
     # These imports are local, because the other catalogs must be updatable if medmost cannot be imported.
@@ -92,6 +110,7 @@ def help_messages() -> Iterator[Entry]:
 
 DOMAINS: dict[str, Callable[[], Iterable[Entry]]] = {
     "messages": lambda: python_messages({"_": ("message",), "pgettext": ("context", "message")}),
+    "citizen": citizen_messages,
     "help": help_messages,
     "notices": lambda: python_messages({"NoticeText": ("message",)}),
 }

@@ -10,7 +10,6 @@ from medmost.i18n.names import Lang
 
 _FOLDER: Final = Path(__file__).parent / "locale"
 TEXTS: Final = load_catalog(_FOLDER / "pages.po")
-CITIZEN: Final = load_catalog(_FOLDER / "citizen.po")
 
 
 def stage_name(stage: str, lang: Lang) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cache, partial
 from pathlib import Path
 from types import MappingProxyType
@@ -30,9 +30,11 @@ from medmost.i18n.formatting import (
     step_name,
 )
 from medmost.i18n.journal_entries import act_name, actor_name, sentence
+from medmost.i18n.labels import Choices, translate_label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
 from medmost.i18n.texts import TEXTS, stage_name
 from medmost.operations.conditions import Conditions
+from medmost.translation import Domain
 from medmost.web.banners import banners
 from medmost.web.filters import kept_filters, list_address
 from medmost.web.guards import WebRequest, optional_user, page_language
@@ -40,6 +42,8 @@ from medmost.web.menu import may_open, menu
 from medmost.web.responses import status_of
 
 STATIC: Final = Path(__file__).parent / "static"
+LANGUAGE_NAMES: Final = {"ru": "Русский", "en": "English"}
+"""The native name of each language, which is never translated."""
 
 
 @cache
@@ -110,20 +114,33 @@ def field_name(kinds: Mapping[str, Kind], lang: Lang, kind: str, field: str) -> 
     )
 
 
+def gettext_functions(domain: Domain, lang: Lang) -> dict[str, Callable[..., str]]:
+    """Return the template functions `_` and `pgettext` for one catalog.
+
+    They return plain strings, so a template escapes both the translation and the values inserted into it.
+    """
+    return {
+        "_": partial(translate_label, domain, lang),
+        "pgettext": lambda context, message: translate_label(domain, lang, message, context),
+    }
+
+
 def render_template(
     template: str, lang: Lang, kind_titles: Titles = MappingProxyType({}), **values: Any
 ) -> str:
     """Render a template to a string.
 
     The context contains `values`, `lang`, the translations `t` and the current user `me`, which is None for
-    an anonymous user.
+    an anonymous user. A `Choices` value becomes a mapping from code to label in the page's language.
     """
+    values = {name: value[lang] if isinstance(value, Choices) else value for name, value in values.items()}
     return (
         _environment(tuple(kind_titles.items()))
         .get_template(template)
         .render(
             lang=lang,
             t=TEXTS[lang],
+            other_language_name=LANGUAGE_NAMES["ru" if lang == "en" else "en"],
             kind_titles=kind_titles,
             **({"me": None, "has_passkeys": False, "banners": []} | values),
         )

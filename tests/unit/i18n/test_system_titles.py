@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from babel.messages.pofile import read_po
+from tools.translations import CATALOGS
 
 from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.features.checks.findings import FindingsBuilder
@@ -14,9 +16,10 @@ from medmost.features.mappings.diff_text import outcome_in_words
 from medmost.features.mappings.tables import markdown
 from medmost.features.runs.audit.report_text import LABELS
 from medmost.features.runs.migration import report
+from medmost.i18n.labels import CitizenLabel, Label
 from medmost.i18n.names import system_name
 from medmost.i18n.system_titles import apply_system_titles, set_system_titles
-from medmost.i18n.texts import CITIZEN, TEXTS
+from medmost.i18n.texts import TEXTS
 from medmost.mapping import load_mappings
 from medmost.systems.error_mapping import (
     RemoteError,
@@ -45,6 +48,14 @@ def all_texts(value: Any) -> str:
     return "\n".join(all_texts(value[name] if hasattr(value, "keys") else name) for name in value)
 
 
+def catalog_texts(label: type[Label]) -> list[str]:
+    """Return every text of a label class's catalog, as it is displayed in both languages."""
+    with (CATALOGS / f"{label.domain.name}.po").open("rb") as file:
+        labels = [label(entry.id, context=entry.context) for entry in read_po(file) if entry.id]
+    assert len(labels) > 100
+    return [item.text(lang) for item in labels for lang in ("ru", "en")]
+
+
 def user_facing_text() -> str:
     """Return the text of errors, pages, reports and tables in both languages."""
     mappings, findings = load_mappings(), FindingsBuilder(E)
@@ -61,7 +72,7 @@ def user_facing_text() -> str:
     texts += [outcome_in_words("carry emias phone", mappings["policy"].kind, lang) for lang in ("ru", "en")]
     texts += [markdown(mappings, lang) for lang in ("ru", "en")]
     texts += [document(lang, default_terms()).text for lang in ("ru", "en")]
-    return all_texts([texts, LABELS, report.LABELS, TEXTS, CITIZEN])
+    return all_texts([texts, LABELS, report.LABELS, TEXTS, catalog_texts(CitizenLabel)])
 
 
 @pytest.mark.usefixtures("fhir")

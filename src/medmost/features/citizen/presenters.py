@@ -15,18 +15,24 @@ from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW, moscow_time
 from medmost.features.citizen.export import CLINIC_FIELDS, PolicyCopy
 from medmost.features.citizen.history import Flowed, PolicyHistory
+from medmost.features.citizen.labels import (
+    FIELD_VALUE_LABELS,
+    RECORD_KIND_LABELS,
+    RECORD_STATE_LABELS,
+    SENT_KIND_LABELS,
+    STATUS_LABELS,
+)
 from medmost.features.citizen.policies import Choice, can_renew
 from medmost.features.citizen.receipts import Receipt
 from medmost.features.citizen.reports import OwnReport
 from medmost.features.links.consent_terms import SERVICES, Consequences, Terms, unnamed_recipients
+from medmost.i18n.labels import CitizenLabel
 from medmost.i18n.names import Lang, Titles, kind_name
-from medmost.i18n.texts import CITIZEN as TEXTS
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import RowField
 from medmost.store.records.links import Link
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
-__all__ = ["TEXTS", "choices_of", "paper_of", "story_of"]
 _ISO_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d(T|$)")
 _INTERNAL_FIELDS: Final = ("doctor_snils", "doctor_post", "schedule_id")
 _INTERNAL_COLUMNS: Final = ("id", "origin", "status_id", "final")
@@ -77,9 +83,8 @@ def part_of(number: str) -> str:
 
 def what_comes(terms: Terms, lang: Lang) -> list[str]:
     """Return a sentence about each built-in kind that is sent, according to its channel."""
-    texts = TEXTS[lang]
     sentences = (
-        texts.get(f"comes_{kind.name}_{kind.channel}") or texts.get(f"comes_{kind.name}")
+        SENT_KIND_LABELS[lang].get(f"{kind.name}_{kind.channel}") or SENT_KIND_LABELS[lang].get(kind.name)
         for kind in terms.sent_kinds
     )
     return [sentence for sentence in sentences if sentence]
@@ -106,15 +111,14 @@ class FlowedView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def record_of(record: Flowed, lang: Lang, titles: Titles) -> FlowedView:
-    texts = TEXTS[lang]
     return FlowedView(
         id=record.id,
         kind=_kind(record.kind, lang, titles),
         when=_when(record.when, lang),
         what=record.what,
-        remark=texts.get(f"value_{record.kind}_status_{record.fields.get('status')}", ""),
+        remark=FIELD_VALUE_LABELS[lang].get(f"{record.kind}_status_{record.fields.get('status')}", ""),
         state=record.state,
-        label=texts[f"record_{record.state}"],
+        label=RECORD_STATE_LABELS[lang][record.state],
         sent=moscow_time(record.sent_at, lang) if record.sent_at else "",
     )
 
@@ -135,13 +139,11 @@ class StoryView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def story_of(story: PolicyHistory, lang: Lang, titles: Titles = MappingProxyType({})) -> StoryView:
-    texts = TEXTS[lang]
     flowed = [record_of(item, lang, titles) for item in story.flowed]
     why: dict[tuple[str, bool], list[str]] = {}
     for item in story.why:
-        text = texts[f"why_{item.code}" if item.detail or item.code != "all" else "why_soon"].format(
-            detail=item.detail
-        )
+        code = item.code if item.detail or item.code != "all" else "soon"
+        text = STATUS_LABELS[lang][code].format(detail=item.detail)
         why.setdefault((text, item.code == "all"), []).append(kind_name(item.kind, lang, titles))
     grouped = [WhyView(kind=" · ".join(kinds), text=text, good=good) for (text, good), kinds in why.items()]
     return StoryView(
@@ -242,7 +244,7 @@ def copy_of(copy: PolicyCopy, lang: Lang, mappings: Mapping[str, KindMapping], t
                     (_title(rule, lang), [_row(record.kind, rule.rows, row, lang) for row in value or ()])
                 )
             elif rule.name in CLINIC_FIELDS and value in copy.clinics:
-                fields.append((TEXTS[lang]["clinic"], [copy.clinics[value]]))
+                fields.append((CitizenLabel("Clinic").text(lang), [copy.clinics[value]]))
             else:
                 fields.append((_title(rule, lang), [_value(record.kind, rule, value, lang)]))
         records.append(RecordCopy(record_of(record, lang, titles), fields))
@@ -260,10 +262,10 @@ def _row(kind: str, columns: Sequence[RowField], row: Mapping[str, Any], lang: L
 
 def _value(kind: str, rule: RowField, value: Any, lang: Lang) -> str:
     if isinstance(value, bool):
-        return TEXTS[lang]["yes" if value else "no"]
+        return (CitizenLabel("yes") if value else CitizenLabel("no")).text(lang)
     if value in rule.codes:
         portal_label = str(rule.codes[value].wire(Side.GOSUSLUGI)[0])
-        return TEXTS[lang].get(f"value_{kind}_{rule.name}_{value}", portal_label)
+        return FIELD_VALUE_LABELS[lang].get(f"{kind}_{rule.name}_{value}", portal_label)
     return _when(value, lang) if isinstance(value, str) else str(value)
 
 
@@ -272,7 +274,7 @@ def _title(rule: RowField, lang: Lang) -> str:
 
 
 def _kind(kind: str, lang: Lang, titles: Titles) -> str:
-    return TEXTS[lang].get(f"one_{kind}") or kind_name(kind, lang, titles)
+    return RECORD_KIND_LABELS[lang].get(kind) or kind_name(kind, lang, titles)
 
 
 def _full_name(holder: EsiaPolicyHolder) -> str:

@@ -16,6 +16,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.features.citizen import consent, export, history, reports
 from medmost.features.citizen.consent import Document
 from medmost.features.citizen.export import PolicyCopy
+from medmost.features.citizen.labels import POLICY_HELP_LABELS
 from medmost.features.citizen.policies import Choice, can_renew, choices_of
 from medmost.features.citizen.receipts import Receipt, receipts_of
 from medmost.features.citizen.reports import OwnReport
@@ -24,7 +25,6 @@ from medmost.features.links.consent_terms import Terms, consequences_of, store_r
 from medmost.features.links.create import LinkRequest, open_link, refused
 from medmost.features.links.matching import matches, person_of_holder, policy_at
 from medmost.i18n.names import Lang
-from medmost.i18n.texts import CITIZEN as TEXTS
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.history import journal
 from medmost.store.records import links, patients
@@ -215,8 +215,8 @@ class Linking:
                 "the text of the consent has changed: please read it again",
             )
         if not choice.of_age:
-            key = "adult_help" if choice.holder.child else "too_young_help"
-            raise refused("MM-LINK-AGE", TEXTS["ru"][key], TEXTS["en"][key])
+            state = "adult" if choice.holder.child else "too_young"
+            raise refused("MM-LINK-AGE", POLICY_HELP_LABELS["ru"][state], POLICY_HELP_LABELS["en"][state])
         representative = _account(visit) if choice.holder.child else None
         if choice.link is not None and not choice.obstacle:
             link_id = choice.link.id

@@ -21,21 +21,27 @@ from medmost.auth.roles import Right
 from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.domain.values.moscow_time import moscow_time
 from medmost.features.citizen import presenters
-from medmost.features.citizen.presenters import TEXTS, choices_of, paper_of, story_of
+from medmost.features.citizen.labels import TEMPLATE_LABELS
+from medmost.features.citizen.presenters import choices_of, paper_of, story_of
 from medmost.features.citizen.schemas import MAX_TEXT_LENGTH
 from medmost.features.citizen.service import Linking
 from medmost.features.citizen.sessions import WHOLE, Visit
 from medmost.features.links.consent_terms import consequences_of
 from medmost.features.links.create import refused
+from medmost.i18n.labels import CitizenLabel
 from medmost.i18n.names import Lang
 from medmost.store.channels.citizen_reports import Topic
 from medmost.web.filters import MAX_DIGITS
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
-from medmost.web.rendering import page
+from medmost.web.rendering import gettext_functions, page
 
 CitizenRequest = Request[Any, Any, Any]
 _PLAIN, _SECURE = "medmost_link", "__Host-medmost_link"
+_TRY_LATER: Final = CitizenLabel(
+    "Gosuslugi or EMIAS could not be reached just now. Nothing was linked or changed; try "
+    "again in a few minutes."
+)
 _STATUS: Final = {
     "MM-LINK-CLOSED": 404,
     "MM-LINK-CROWDED": 429,
@@ -273,7 +279,7 @@ def _error_page(request: CitizenRequest, error: MedmostError) -> Response[Any]:
     visit = linking.visit(_cookie(request, linking)) if linking is not None else None
     lang = _lang(request, visit)
     known = isinstance(error, Refused | Transient)
-    detail = (error.ru if lang == "ru" else error.en) if isinstance(error, Refused) else TEXTS[lang]["later"]
+    detail = (error.ru if lang == "ru" else error.en) if isinstance(error, Refused) else _TRY_LATER.text(lang)
     status = _STATUS.get(error.code, 403) if isinstance(error, Refused) else 503
     code = error.code if known else "MM-LINK-LATER"
     return _page(request, ports, visit, "message.html", status_code=status, detail=detail, code=code)
@@ -293,7 +299,8 @@ def _page(
     defaults = {
         "visit": visit,
         "support": ports.support,
-        "c": TEXTS[lang],
+        **gettext_functions(CitizenLabel.domain, lang),
+        **TEMPLATE_LABELS,
         "paragraphs": presenters.paragraphs,
         "back": visit.back if visit else None,
     }

@@ -88,6 +88,12 @@ def template_messages(paths: Iterable[Path]) -> Iterator[Entry]:
             yield Entry(texts[0] if name == "pgettext" else None, str(texts[-1]))
 
 
+def page_messages() -> Iterator[Entry]:
+    yield from python_messages({"Label": ("message",), "translate": ("message",)})
+    yield from template_messages(PACKAGES[0].glob("web/templates/*.html"))
+    yield from template_messages(PACKAGES[0].glob("features/*/templates/*.html"))
+
+
 def citizen_messages() -> Iterator[Entry]:
     yield from python_messages({"CitizenLabel": ("message",)})
     yield from template_messages(PACKAGES[0].glob("features/citizen/templates/citizen/*.html"))
@@ -110,6 +116,7 @@ def help_messages() -> Iterator[Entry]:
 
 DOMAINS: dict[str, Callable[[], Iterable[Entry]]] = {
     "messages": lambda: python_messages({"_": ("message",), "pgettext": ("context", "message")}),
+    "pages": page_messages,
     "citizen": citizen_messages,
     "help": help_messages,
     "notices": lambda: python_messages({"NoticeText": ("message",)}),

@@ -33,6 +33,7 @@ from medmost.features.runs.schemas import AuditNow, Migrate, Migrated
 from medmost.features.status.schemas import Status
 from medmost.features.users.schemas import AddUser
 from medmost.files.access import to_file_error
+from medmost.i18n.choices import PAIR_STATE_LABELS
 from medmost.logging import configure
 from medmost.server.run import serve_app, stop_on_signals
 from medmost.store.backends.sqlite_lock import StateLock
@@ -375,7 +376,7 @@ async def run_once(app: App, people: list[dict[str, Any]], started_at: float) ->
     others = {
         state: _total(status, state) for state in ("conflict", "invalid", "foreign", "no_consent", "refused")
     }
-    rest = format_counts(others, "state_") or localized("нет", "none")
+    rest = format_counts(others, PAIR_STATE_LABELS) or localized("нет", "none")
     print_localized(
         f"Записей {_total(status, 'pairs')}, совпадают {_total(status, 'level')}; остальные: {rest}",
         f"{_total(status, 'pairs')} records, {_total(status, 'level')} in sync; the others: {rest}",

@@ -36,7 +36,7 @@ HELP_OPTION: Final = "Show this message and exit."
 def prepare_help(root: Any) -> None:
     """Localize the help, group the commands into sections and list each alias next to its command."""
     _load_renderer()
-    translate(root)
+    translate_help(root)
     for section in SECTIONS:
         for name in section.commands:
             root.commands[name].rich_help_panel = _translated(section.title, lang())
@@ -72,7 +72,7 @@ def _load_renderer() -> None:
         del sys.modules[name]
 
 
-def translate(root: Any) -> None:
+def translate_help(root: Any) -> None:
     """Translate medmost's help texts and Typer's built-in texts into the current language."""
     translate_commands(root, lang())
     if lang() != "en":

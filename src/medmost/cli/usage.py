@@ -13,7 +13,7 @@ from typer.exceptions import Abort, TyperException
 
 from medmost.cli.arguments import scan
 from medmost.cli.command_names import SECTIONS, aliases_in
-from medmost.cli.help import prepare_help, translate
+from medmost.cli.help import prepare_help, translate_help
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.files.access import to_file_error
 from medmost.terminal.encoding import configure_output_encoding
@@ -68,7 +68,7 @@ def run_commands(app: typer.Typer) -> int:
         from typer.completion import completion_init  # type: ignore[attr-defined]  # not in its __all__
 
         completion_init()
-        translate(command)
+        translate_help(command)
     elif line.shows_help:  # preparing help is slow, so skip it otherwise
         prepare_help(command)
     try:

@@ -7,17 +7,34 @@ from typing import Any, Final
 from msgspec import UNSET
 
 from medmost.i18n.formatting import as_text, found_in
+from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
-from medmost.i18n.texts import TEXTS
 
-_DEDICATED_MESSAGES: Final = {"a date of the calendar": "unfit_date", "a time of the calendar": "unfit_time"}
+_DEDICATED_MESSAGES: Final = {"a date of the calendar": "date", "a time of the calendar": "time"}
 """Expected formats that have a dedicated message, which already describes the valid values."""
 _MAX_QUOTED_CHARS: Final = 100
+
+FIELD_ERROR_LABELS: Final = Choices(
+    {
+        "date": Label("there is no such date"),
+        "failed": Label("an internal error occurred while the record was processed"),
+        "format": Label("wrong format"),
+        "malformed": Label("the record contains a value that JSON does not allow"),
+        "missing": Label("no value"),
+        "range": Label("impossible value"),
+        "time": Label("there is no such time"),
+        "too_deep": Label("the record is nested too deeply"),
+        "too_large": Label("the record is too large"),
+        "type": Label("wrong type"),
+        "unknown_code": Label("unknown code"),
+        "unmapped": Label("the field is not mapped"),
+    }
+)
 
 
 def unfit_reason(reason: str, allowed: str, lang: Lang) -> str:
     """Return the localized reason why a value is invalid, such as «такой даты нет»."""
-    return TEXTS[lang].get(_DEDICATED_MESSAGES.get(allowed, f"unfit_{reason}"), reason)
+    return FIELD_ERROR_LABELS[lang].get(_DEDICATED_MESSAGES.get(allowed, reason), reason)
 
 
 def unfit_value(value: Any) -> str:

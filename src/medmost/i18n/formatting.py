@@ -11,8 +11,9 @@ from typing import Any, Final
 import orjson
 
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.i18n.choices import RESOLUTION_LABELS
+from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, duration, kind_name, parse, system_name
-from medmost.i18n.texts import TEXTS
 
 MAX_DIFF_CHARS = 2000
 """Maximum length for a character-level diff. Longer diffs are too slow to compute and hard to read."""
@@ -38,13 +39,64 @@ _CYRILLIC: Final = re.compile("[А-Яа-яЁё]")
 
 
 _LOOKALIKE_CHARACTERS: Final = {
-    "\u2010\u2011\u2012\u2013\u2212": "sign_hyphen",
-    "\u00a0\u202f\u2009": "sign_space",
+    "\u2010\u2011\u2012\u2013\u2212": "hyphen",
+    "\u00a0\u202f\u2009": "space",
 }
 
 
 DiffFragment = tuple[str, bool]
 """A text fragment, and whether it differs from the other side's value."""
+
+CODE_LABELS: Final = Choices(
+    {
+        "abnormal": Label("Abnormal"),
+        "active": Label("Active"),
+        "arrived": Label("Arrived"),
+        "booked": Label("Booked"),
+        "busy": Label("Busy"),
+        "cancelled": Label("Canceled"),
+        "closed": Label("Closed"),
+        "diagnostic": Label("Diagnostic study"),
+        "doctor": Label("Doctor"),
+        "female": Label("Female"),
+        "final": Label("Final"),
+        "free": Label("Free"),
+        "fulfilled": Label("Completed"),
+        "high": Label("High"),
+        "laboratory": Label("Laboratory test"),
+        "low": Label("Low"),
+        "male": Label("Male"),
+        "normal": Label("Normal"),
+        "noshow": Label("No-show"),
+        "old": Label("Old format"),
+        "patient": Label("Patient"),
+        "preliminary": Label("Preliminary"),
+        "registry": Label("Front desk"),
+        "rejected": Label("Rejected"),
+        "single": Label("Unified format"),
+        "temporary": Label("Temporary certificate"),
+    }
+)
+"""The codes of the built-in kinds."""
+
+BRAKE_REASON_LABELS: Final = Choices(
+    {
+        "changes": Label("Changes in one cycle: {seen}; limit without review: {allowed}."),
+        "deletes": Label("Deletions in one cycle: {seen}; limit without review: {allowed}."),
+        "flips": Label("The systems repeatedly overwrote the same field: {seen}."),
+        "listed": Label("The system listed {seen} records; {allowed} were known."),
+        "versions": Label("Outdated records in one cycle: {seen}; limit without review: {allowed}."),
+    }
+)
+
+STEP_LABELS: Final = Choices(
+    {
+        "bulk": Label("Records"),
+        "deliveries": Label("Deliveries"),
+        "links": Label("Consents"),
+        "slices": Label("audit slices"),
+    }
+)
 
 
 def as_text(value: Any) -> str:
@@ -60,7 +112,7 @@ def format_value(value: Any, codes: Mapping[str, str], lang: Lang) -> str:
     """
     if isinstance(value, str):
         if value in codes:
-            return codes[value] if lang == "ru" else TEXTS[lang].get(f"value_{value}", value)
+            return codes[value] if lang == "ru" else CODE_LABELS[lang].get(value, value)
         if match := _DATE.fullmatch(value):
             year, month, day, time, seconds = match.groups("")
             date = f"{day}.{month}.{year}" if lang == "ru" else f"{year}-{month}-{day}"
@@ -92,7 +144,7 @@ def compared(value: Any, other: Any) -> list[DiffFragment]:
 
 
 def look_alike(parts: Sequence[DiffFragment]) -> list[str]:
-    """Return message keys for differences that are hard to see.
+    """Return the types of differences that are hard to see.
 
     These are Latin letters in Cyrillic text and variants of the hyphen and the space.
     """
@@ -104,7 +156,7 @@ def look_alike(parts: Sequence[DiffFragment]) -> list[str]:
         if set(text) & set(characters)
     }
     if _CYRILLIC.search(full_text) and any(_LATIN.fullmatch(text) for text in differing):
-        keys.add("sign_latin")
+        keys.add("latin")
     return sorted(keys)
 
 
@@ -132,20 +184,20 @@ def format_number(value: float, lang: Lang) -> str:
 def brake_in_words(reason: str, lang: Lang) -> str:
     """Format the reason for a brake (`domain.brakes.BrakeVerdict.why`) as a message with its counts."""
     match = _BRAKE.fullmatch(reason)
-    text = TEXTS[lang].get(f"brake_{match[1]}") if match else None
+    text = BRAKE_REASON_LABELS[lang].get(match[1]) if match else None
     return text.format(seen=match[2], allowed=match[3]) if match and text else reason
 
 
 def decider(name: str | None, lang: Lang) -> str:
     """Return the user who resolved a conflict or, if a rule resolved it, the system whose value was used."""
     rule, _, side = (name or "").partition("owner ")
-    return TEXTS[lang][f"how_{side}"] if side and not rule else name or ""
+    return RESOLUTION_LABELS[lang][side] if side and not rule else name or ""
 
 
 def step_name(step: str, lang: Lang) -> str:
     """Return the display name of a progress step: a kind, optionally with a system, or a named step."""
     names = [system_name(kind_name(part, lang), lang) for part in step.split(" ")]
-    return TEXTS[lang].get(f"step_{step}") or " · ".join(names)
+    return STEP_LABELS[lang].get(step) or " · ".join(names)
 
 
 def by_page(text: str, lang: Lang) -> str:
@@ -153,15 +205,19 @@ def by_page(text: str, lang: Lang) -> str:
 
     For example, `medmost audit` becomes «Сверки и миграции».
     """
-    return _COMMAND.sub(lambda match: f"«{TEXTS[lang][_COMMAND_LABELS[match[1]]]}»", text)
+    return _COMMAND.sub(lambda match: f"«{_COMMAND_LABELS[match[1]].text(lang)}»", text)
 
 
 _COMMAND_LABELS: Final = {
-    "brakes release": "release_brake", "audit": "menu_runs", "check": "menu_systems",
-    "mapping diff": "menu_mappings",
-    "mapping apply": "agree", "mapping drift": "menu_drift", "entries list": "menu_entries",
-    "gate show": "gate",
-}  # fmt: skip
+    "brakes release": Label("Resume synchronization"),
+    "audit": Label("Audits and migrations"),
+    "check": Label("Systems"),
+    "mapping diff": Label("Field mappings"),
+    "mapping apply": Label("Approve"),
+    "mapping drift": Label("Format changes"),
+    "entries list": Label("Double entry"),
+    "gate show": Label("Promotion criteria"),
+}
 
 
 _COMMAND: Final = re.compile(f"medmost ({'|'.join(_COMMAND_LABELS)})")
@@ -214,6 +270,6 @@ def lasting(value: float | None, lang: Lang) -> str:
 
 def pause_note(item: Mapping[str, Any], lang: Lang) -> str:
     """Describe who set a pause, when it ends and why. Missing details are omitted."""
-    texts, until = TEXTS[lang], parse(item.get("until"))
-    parts = [item.get("by", ""), f"{texts['until']} {short_time(until, lang)}" if until else ""]
+    until = parse(item.get("until"))
+    parts = [item.get("by", ""), f"{Label('until').text(lang)} {short_time(until, lang)}" if until else ""]
     return ": ".join(filter(None, (", ".join(filter(None, parts)), item.get("reason", ""))))

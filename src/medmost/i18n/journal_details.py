@@ -6,8 +6,10 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from medmost.i18n.choices import INSURANCE_LABELS, PAIR_STATE_LABELS, ROLE_LABELS, VERDICT_LABELS, stage_name
+from medmost.i18n.journal_labels import DETAIL_LABELS
+from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, Titles, kind_name, system_name
-from medmost.i18n.texts import TEXTS, stage_name
 
 FieldName = Callable[[str, str], str]
 """Returns the title for a kind and field. If the kind is empty, it uses any kind that has the field."""
@@ -35,7 +37,7 @@ def details(
 
     `kind` is used to look up field titles if `entry` does not specify a kind.
     """
-    texts, kind = TEXTS[lang], str(entry.get("kind") or kind or "")
+    kind = str(entry.get("kind") or kind or "")
 
     def format_value(name: str, value: Any) -> str:
         if isinstance(value, list):
@@ -43,7 +45,7 @@ def details(
             return str(len(value)) if name in _COUNTED_KEYS else ", ".join(items)
         if name == "pairs":
             labels = [
-                f"№ {pair} ({state})" if (state := _state_label(str(summary), texts)) else f"№ {pair}"
+                f"№ {pair} ({state})" if (state := _state_label(str(summary), lang)) else f"№ {pair}"
                 for pair, summary in value.items()
             ]
             overflow = f" (+{len(labels) - MAX_LISTED_RECORDS})" if len(labels) > MAX_LISTED_RECORDS else ""
@@ -55,11 +57,11 @@ def details(
         if name in ("stage", "from"):
             return stage_name(str(value), lang)
         if name in ("field", "fields"):
-            return texts["whole_record"] if value == "*" else field_name(kind, str(value))
+            return Label("the whole record").text(lang) if value == "*" else field_name(kind, str(value))
         if name in ("role", "verdict"):
-            return texts.get(f"{'role' if name == 'role' else 'judged'}_{value}", str(value))
+            return (ROLE_LABELS if name == "role" else VERDICT_LABELS)[lang].get(str(value), str(value))
         if name == "finding":
-            return texts.get(f"insurance_{value}", "")
+            return INSURANCE_LABELS[lang].get(str(value), "")
         return str(value) if name in _VERBATIM_KEYS else ""
 
     lines = [
@@ -67,9 +69,9 @@ def details(
         for name, value in entry.items()
         if (value or name == "cli_uid") and name not in _HIDDEN_KEYS  # the UID of root is 0
     ]
-    return [(texts.get(f"detail_{name}", ""), formatted) for name, formatted in lines if formatted]
+    return [(DETAIL_LABELS[lang].get(name, ""), formatted) for name, formatted in lines if formatted]
 
 
-def _state_label(summary: str, texts: Mapping[str, str]) -> str:
+def _state_label(summary: str, lang: Lang) -> str:
     match = _PAIR_SUMMARY.match(summary)
-    return texts.get(f"state_{match[1]}", "") if match else ""
+    return PAIR_STATE_LABELS[lang].get(match[1], "") if match else ""

@@ -8,9 +8,10 @@ from typing import Any, Final
 
 import msgspec
 
+from medmost.i18n.choices import OPERATION_LABELS, PAIR_STATE_LABELS, RESOLUTION_LABELS
 from medmost.i18n.journal_details import FieldName, details
+from medmost.i18n.journal_labels import ACTION_LABELS, ACTOR_LABELS, DIRECTION_LABELS, WRITE_RESULT_LABELS
 from medmost.i18n.names import Lang, Titles, system_name
-from medmost.i18n.texts import TEXTS
 
 _WRITE_RESULT: Final = re.compile(r"(?P<side>\w+) (?P<op>create|put|delete) (?P<what>\w+)")
 _PAIR_SUMMARY: Final = re.compile(r"(?P<state>\w+) g(?P<g>-?\d+) e(?P<e>-?\d+)")
@@ -44,7 +45,6 @@ def record_history(
 
 
 def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName) -> HistoryStep:
-    texts = TEXTS[lang]
     summary = _PAIR_SUMMARY.match(str(entry.get("pairs", {}).get(pair, "")))
     state = summary["state"] if summary else ""
     write_succeeded = any(" ok" in result for result in entry.get("answers", {}))
@@ -61,10 +61,8 @@ def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName
         at=entry["at"],
         what=act_name(entry, lang),
         who=str(entry.get("actor", "")),
-        state=texts.get(f"state_{state}", state),
-        versions=f"{texts['gosuslugi']} {_version(summary['g'])} · {texts['emias']} {_version(summary['e'])}"
-        if summary
-        else "",
+        state=PAIR_STATE_LABELS[lang].get(state, state),
+        versions=_versions(summary, lang) if summary else "",
         tone=tone,
         way=str(entry.get("correlation") or entry.get("ways", {}).get(pair, "")),
         more=details(
@@ -95,30 +93,34 @@ def sentence(entry: Mapping[str, Any], lang: Lang, field_name: FieldName, titles
     return " ".join(f"{part[:1].upper()}{part[1:].rstrip('.')}." for part in parts)
 
 
+def _versions(summary: re.Match[str], lang: Lang) -> str:
+    gosuslugi, emias = system_name("gosuslugi", lang), system_name("emias", lang)
+    return f"{gosuslugi} {_version(summary['g'])} · {emias} {_version(summary['e'])}"
+
+
 def _version(number: str) -> str:
     return "–" if number.startswith("-") else number
 
 
 def act_name(entry: Mapping[str, Any], lang: Lang) -> str:
     """Return a short description of an entry's action, or the raw action name if it has no translation."""
-    texts, action = TEXTS[lang], str(entry.get("act", ""))
+    action = str(entry.get("act", ""))
     if action == "answer":
         matches = [match for result in entry.get("answers", {}) if (match := _WRITE_RESULT.match(result))]
-        descriptions = [
-            f"{system_name(match['side'], lang)}: {texts['op_' + match['op']]}, {_result_label(match, texts)}"
-            for match in matches
-        ]
-        return "; ".join(dict.fromkeys(descriptions)) or texts["act_answer"]
+        descriptions = [_describe_write(match, lang) for match in matches]
+        return "; ".join(dict.fromkeys(descriptions)) or ACTION_LABELS[lang]["answer"]
     if action == "claim":
-        return f"{texts['act_claim']} {texts['to_' + str(entry.get('side'))]}"
-    name = texts.get(f"act_{action.replace('.', '_').replace('-', '_')}", action)
-    return f"{name}: {texts['how_' + str(entry['how'])]}" if f"how_{entry.get('how')}" in texts else name
+        return f"{ACTION_LABELS[lang]['claim']} {DIRECTION_LABELS[lang][str(entry.get('side'))]}"
+    name = ACTION_LABELS[lang].get(action.replace(".", "_").replace("-", "_"), action)
+    resolution = RESOLUTION_LABELS[lang].get(str(entry.get("how")))
+    return f"{name}: {resolution}" if resolution else name
 
 
 def actor_name(actor: str, lang: Lang) -> str:
     """Return a user's name, or a label if the actor is a citizen or a part of medmost."""
-    return TEXTS[lang].get(f"actor_{actor.replace('.', '_')}", actor)
+    return ACTOR_LABELS[lang].get(actor.replace(".", "_"), actor)
 
 
-def _result_label(result: re.Match[str], texts: Mapping[str, str]) -> str:
-    return texts.get(f"came_{result['what']}", result["what"])
+def _describe_write(write: re.Match[str], lang: Lang) -> str:
+    result = WRITE_RESULT_LABELS[lang].get(write["what"], write["what"])
+    return f"{system_name(write['side'], lang)}: {OPERATION_LABELS[lang][write['op']]}, {result}"

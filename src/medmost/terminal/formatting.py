@@ -10,15 +10,15 @@ from rich.table import Table
 
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.domain.values.moscow_time import moscow_time
+from medmost.i18n.choices import stage_name
+from medmost.i18n.labels import Choices, Label, translate_label
 from medmost.i18n.names import kind_name, system_name
 from medmost.terminal.output import lang
 
 
-def translations() -> Mapping[str, str]:
-    """Return the console's translations for the current language. They are slow to load, so load lazily."""
-    from medmost.i18n.texts import TEXTS
-
-    return TEXTS[lang()]
+def translate(message: str, *, context: str | None = None) -> str:
+    """Translate a label that commands share with the console into the current language."""
+    return translate_label(Label.domain, lang(), message, context)
 
 
 def display_name(name: str) -> str:
@@ -28,8 +28,6 @@ def display_name(name: str) -> str:
 
 def stage(name: str) -> str:
     """Return the display name of a stage."""
-    from medmost.i18n.texts import stage_name
-
     return stage_name(name, lang())
 
 
@@ -49,11 +47,10 @@ def table(*columns: str) -> Table:
     return result
 
 
-def format_counts(numbers: Mapping[str, Any], prefix: str = "") -> str:
+def format_counts(numbers: Mapping[str, Any], labels: Choices) -> str:
     """Format the nonzero counts with their translated labels, as in `конфликт 8, ошибка в данных 4`."""
-    labels = translations()
     return ", ".join(
-        f"{labels.get(prefix + name, name)} {number}" for name, number in numbers.items() if number
+        f"{labels[lang()].get(name, name)} {number}" for name, number in numbers.items() if number
     )
 
 

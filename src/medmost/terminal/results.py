@@ -8,8 +8,9 @@ from __future__ import annotations
 from typing import Any, Final
 
 from medmost.domain.pair_ids import format_pair_id
-from medmost.terminal.formatting import display_name, translations
-from medmost.terminal.output import localized, out
+from medmost.i18n.choices import PAIR_STATE_LABELS
+from medmost.terminal.formatting import display_name
+from medmost.terminal.output import lang, localized, out
 
 CONFIRMATIONS: Final = {
     "acknowledged": ("Подтверждено", "Acknowledged"),
@@ -54,6 +55,6 @@ def print_confirmation(result: dict[str, Any]) -> None:
 def _format_item(item: Any) -> str:
     if isinstance(item, dict):  # a record that was checked again
         return (
-            f"{format_pair_id(item['pair'])} ({translations().get('state_' + item['state'], item['state'])})"
+            f"{format_pair_id(item['pair'])} ({PAIR_STATE_LABELS[lang()].get(item['state'], item['state'])})"
         )
     return display_name(str(item))

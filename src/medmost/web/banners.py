@@ -9,8 +9,8 @@ import msgspec
 from medmost.auth.roles import SignedInUser
 from medmost.i18n.brakes import REASONS
 from medmost.i18n.formatting import format_number, pause_note, short_time
+from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, Titles, iso, kind_name, system_name
-from medmost.i18n.texts import TEXTS
 from medmost.operations.conditions import Conditions, Disruption
 
 
@@ -28,14 +28,13 @@ def banners(conditions: Conditions, user: SignedInUser | None, lang: Lang, title
 
     An anonymous user, such as a wall display, does not see who set a pause or why.
     """
-    texts = TEXTS[lang]
     outages: list[Banner] = []
     stops: dict[str, list[Disruption]] = {}
     pauses: dict[tuple[str, str], list[Disruption]] = {}
     for item in conditions.disruptions:
         if item.what == "outage":
-            title = texts["banner_outage"].format(system=system_name(item.system, lang))
-            queue = texts["banner_queued"].format(count=format_number(item.queued, lang))
+            title = Label("{system} is unreachable").text(lang).format(system=system_name(item.system, lang))
+            queue = Label("queued: {count}").text(lang).format(count=format_number(item.queued, lang))
             outages.append(Banner("outage", title, _since(item.since, lang) + queue, "/systems"))
         elif item.what == "brake":
             stops.setdefault(item.code, []).append(item)
@@ -47,7 +46,7 @@ def banners(conditions: Conditions, user: SignedInUser | None, lang: Lang, title
     def scope(items: list[Disruption]) -> str:
         kinds = {item.kind for item in items if item.kind}
         if len(kinds) == conditions.kind_count or any(not item.kind and not item.system for item in items):
-            return texts["all_kinds"]
+            return Label("all data types").text(lang)
         names = (system_name(item.system, lang) or kind_name(item.kind, lang, titles) for item in items)
         return ", ".join(dict.fromkeys(names))
 
@@ -57,9 +56,17 @@ def banners(conditions: Conditions, user: SignedInUser | None, lang: Lang, title
 
     return [
         *outages,
-        *(Banner("brake", texts["banner_brake"], describe_stop(*stop), "/brakes") for stop in stops.items()),
         *(
-            Banner("pause", texts["banner_pause"], " · ".join(filter(None, (scope(items), note))), page)
+            Banner("brake", Label("Safety stop").text(lang), describe_stop(*stop), "/brakes")
+            for stop in stops.items()
+        ),
+        *(
+            Banner(
+                "pause",
+                Label("Sending is paused").text(lang),
+                " · ".join(filter(None, (scope(items), note))),
+                page,
+            )
             for (page, note), items in pauses.items()
         ),
     ]
@@ -68,4 +75,4 @@ def banners(conditions: Conditions, user: SignedInUser | None, lang: Lang, title
 def _since(moment: float | None, lang: Lang) -> str:
     if moment is None:
         return ""
-    return f"{TEXTS[lang]['since']} {short_time(datetime.fromtimestamp(moment, UTC), lang)} · "
+    return f"{Label('since').text(lang)} {short_time(datetime.fromtimestamp(moment, UTC), lang)} · "

@@ -2,64 +2,66 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from typing import Final
 
 from medmost.auth.roles import Right, SignedInUser
+from medmost.i18n.labels import Label
+from medmost.i18n.names import Lang
 
-GROUPS: Final[tuple[tuple[str, tuple[tuple[str, str, Right], ...]], ...]] = (
-    ("", (("/", "menu_overview", Right.STATE), ("/shift", "menu_shift", Right.STATE))),
+GROUPS: Final[tuple[tuple[Label | None, tuple[tuple[str, Label, Right], ...]], ...]] = (
+    (None, (("/", Label("Overview"), Right.STATE), ("/shift", Label("Shift report"), Right.STATE))),
     (
-        "menu_work",
+        Label("Work"),
         (
-            ("/conflicts", "menu_conflicts", Right.RECORDS),
-            ("/waiting", "menu_waiting", Right.RECORDS),
-            ("/dead", "menu_dead", Right.RECORDS),
-            ("/reports", "menu_reports", Right.VALUES),
-            ("/documents", "menu_documents", Right.RECORDS),
-            ("/signing", "menu_signing", Right.OWN_DOCUMENTS),
-            ("/entries", "menu_entries", Right.RECORDS),
-            ("/bulk", "menu_bulk", Right.RECORDS),
+            ("/conflicts", Label("Conflicts"), Right.RECORDS),
+            ("/waiting", Label("Needs review"), Right.RECORDS),
+            ("/dead", Label("Failed deliveries"), Right.RECORDS),
+            ("/reports", Label("Citizen reports"), Right.VALUES),
+            ("/documents", Label("To sign"), Right.RECORDS),
+            ("/signing", Label("My documents"), Right.OWN_DOCUMENTS),
+            ("/entries", Label("Double entry"), Right.RECORDS),
+            ("/bulk", Label("Bulk actions"), Right.RECORDS),
         ),
     ),
     (
-        "menu_exchange",
+        Label("Synchronization"),
         (
-            ("/stages", "menu_stages", Right.STATE),
-            ("/runs", "menu_runs", Right.STATE),
-            ("/brakes", "menu_brakes", Right.STATE),
-            ("/schedule", "menu_schedule", Right.STATE),
-            ("/systems", "menu_systems", Right.STATE),
-            ("/mappings", "menu_mappings", Right.STATE),
-            ("/drift", "menu_drift", Right.STATE),
+            ("/stages", Label("Rollout stages"), Right.STATE),
+            ("/runs", Label("Audits and migrations"), Right.STATE),
+            ("/brakes", Label("Safety stops"), Right.STATE),
+            ("/schedule", Label("Schedule and limits"), Right.STATE),
+            ("/systems", Label("Systems"), Right.STATE),
+            ("/mappings", Label("Field mappings"), Right.STATE),
+            ("/drift", Label("Format changes"), Right.STATE),
         ),
     ),
     (
-        "menu_order",
+        Label("Administration"),
         (
-            ("/links", "menu_links", Right.LINKS),
-            ("/notices", "menu_notices", Right.STATE),
-            ("/journal", "menu_journal", Right.JOURNAL),
-            ("/users", "menu_users", Right.USERS),
-            ("/help", "menu_help", Right.STATE),
+            ("/links", Label("Consents"), Right.LINKS),
+            ("/notices", Label("Notifications"), Right.STATE),
+            ("/journal", Label("Journal"), Right.JOURNAL),
+            ("/users", Label("Users"), Right.USERS),
+            ("/help", Label("Help"), Right.STATE),
         ),
     ),
 )
-"""Each group's message key and pages. A page consists of a path, a message key and a required permission."""
+"""Each group's title and pages. A page consists of a path, a label and a required permission."""
 Group = tuple[str, list[tuple[str, str, bool]]]
 """A group's title and pages. A page consists of a path, a label and whether it is the current page."""
 
 
 def menu(
-    user: SignedInUser, current_path: str, texts: Mapping[str, str], unused_pages: Collection[str] = ()
+    user: SignedInUser, current_path: str, lang: Lang, unused_pages: Collection[str] = ()
 ) -> list[Group]:
     """Return the menu groups with the pages that the user may open, except for those of unused features."""
     groups = [
         (
-            texts[title] if title else "",
+            title.text(lang) if title else "",
             [
-                (path, texts[key], _is_current(path, current_path))
-                for path, key, right in pages
+                (path, label.text(lang), _is_current(path, current_path))
+                for path, label, right in pages
                 if user.may(right) and (path not in unused_pages or _is_current(path, current_path))
             ],
         )

@@ -16,6 +16,7 @@ from litestar import MediaType, Response
 from medmost.domain.errors import MedmostError
 from medmost.domain.kinds import Kind
 from medmost.domain.pair_ids import format_pair_id
+from medmost.i18n import choices
 from medmost.i18n.field_errors import unfit_reason, unfit_value, would_fit
 from medmost.i18n.formatting import (
     at,
@@ -30,12 +31,12 @@ from medmost.i18n.formatting import (
     step_name,
 )
 from medmost.i18n.journal_entries import act_name, actor_name, sentence
-from medmost.i18n.labels import Choices, translate_label
+from medmost.i18n.labels import Choices, Label, translate_label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
-from medmost.i18n.texts import TEXTS, stage_name
 from medmost.operations.conditions import Conditions
 from medmost.translation import Domain
 from medmost.web.banners import banners
+from medmost.web.confirmations import CONFIRMATION_LABELS
 from medmost.web.filters import kept_filters, list_address
 from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.menu import may_open, menu
@@ -44,6 +45,24 @@ from medmost.web.responses import status_of
 STATIC: Final = Path(__file__).parent / "static"
 LANGUAGE_NAMES: Final = {"ru": "Русский", "en": "English"}
 """The native name of each language, which is never translated."""
+_SHARED_LABELS: Final = {
+    "pair_state_labels": choices.PAIR_STATE_LABELS,
+    "conflict_state_labels": choices.CONFLICT_STATE_LABELS,
+    "hold_labels": choices.HOLD_LABELS,
+    "presence_labels": choices.PRESENCE_LABELS,
+    "operation_labels": choices.OPERATION_LABELS,
+    "edit_labels": choices.EDIT_LABELS,
+    "chosen_side_labels": choices.CHOSEN_SIDE_LABELS,
+    "resolution_labels": choices.RESOLUTION_LABELS,
+    "verdict_labels": choices.VERDICT_LABELS,
+    "insurance_labels": choices.INSURANCE_LABELS,
+    "role_labels": choices.ROLE_LABELS,
+    "event_labels": choices.EVENT_LABELS,
+    "advice_labels": choices.ADVICE_LABELS,
+    "lookalike_labels": choices.LOOKALIKE_LABELS,
+    "confirmation_labels": CONFIRMATION_LABELS,
+}
+"""The labels that every template can use. A view passes the labels of its own feature."""
 
 
 @cache
@@ -90,7 +109,7 @@ def _environment(titles: tuple[tuple[str, tuple[str, str]], ...] = ()) -> jinja2
         system_name,
         format_number,
         format_pair_id,
-        stage_name,
+        choices.stage_name,
         pause_note,
         step_name,
         by_page,
@@ -130,21 +149,24 @@ def render_template(
 ) -> str:
     """Render a template to a string.
 
-    The context contains `values`, `lang`, the translations `t` and the current user `me`, which is None for
+    The context contains `values`, `lang`, the gettext functions and the current user `me`, which is None for
     an anonymous user. A `Choices` value becomes a mapping from code to label in the page's language.
     """
-    values = {name: value[lang] if isinstance(value, Choices) else value for name, value in values.items()}
-    return (
-        _environment(tuple(kind_titles.items()))
-        .get_template(template)
-        .render(
-            lang=lang,
-            t=TEXTS[lang],
-            other_language_name=LANGUAGE_NAMES["ru" if lang == "en" else "en"],
-            kind_titles=kind_titles,
-            **({"me": None, "has_passkeys": False, "banners": []} | values),
-        )
-    )
+    context = {
+        "lang": lang,
+        "other_language_name": LANGUAGE_NAMES["ru" if lang == "en" else "en"],
+        "kind_titles": kind_titles,
+        "me": None,
+        "has_passkeys": False,
+        "banners": [],
+        **gettext_functions(Label.domain, lang),
+        **_SHARED_LABELS,
+        **values,
+    }
+    localized = {
+        name: value[lang] if isinstance(value, Choices) else value for name, value in context.items()
+    }
+    return _environment(tuple(kind_titles.items())).get_template(template).render(localized)
 
 
 def page(template: str, lang: Lang, *, status_code: int = 200, **values: Any) -> Response[str]:
@@ -172,7 +194,7 @@ def render_screen(
         status_code = status_of(trouble)
     lang, user = page_language(request), optional_user(request)
     conditions = request.app.state.get("conditions", Conditions())
-    menu_groups = menu(user, request.url.path, TEXTS[lang], conditions.unused_pages) if user else []
+    menu_groups = menu(user, request.url.path, lang, conditions.unused_pages) if user else []
     kind_titles = request.app.state.get("titles", {})
     kinds: Mapping[str, Kind] = request.app.state.get("kinds", {})
     values |= {

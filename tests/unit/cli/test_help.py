@@ -9,7 +9,7 @@ import sys
 import pytest
 import typer
 
-from medmost.cli.help import translate, translate_commands
+from medmost.cli.help import translate_commands, translate_help
 from medmost.cli.main import app
 
 CYRILLIC = re.compile("[а-яё]", re.IGNORECASE)
@@ -27,7 +27,7 @@ def help_texts(command: object) -> list[str]:
 def test_every_command_has_english_help(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("MEDMOST_LANG", "en")
     command = typer.main.get_command(app)
-    translate(command)
+    translate_help(command)
     texts = help_texts(command)
     assert len(texts) > 100
     assert [text for text in texts if CYRILLIC.search(text)] == []

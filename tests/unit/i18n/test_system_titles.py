@@ -19,7 +19,6 @@ from medmost.features.runs.migration import report
 from medmost.i18n.labels import CitizenLabel, Label
 from medmost.i18n.names import system_name
 from medmost.i18n.system_titles import apply_system_titles, set_system_titles
-from medmost.i18n.texts import TEXTS
 from medmost.mapping import load_mappings
 from medmost.systems.error_mapping import (
     RemoteError,
@@ -72,7 +71,7 @@ def user_facing_text() -> str:
     texts += [outcome_in_words("carry emias phone", mappings["policy"].kind, lang) for lang in ("ru", "en")]
     texts += [markdown(mappings, lang) for lang in ("ru", "en")]
     texts += [document(lang, default_terms()).text for lang in ("ru", "en")]
-    return all_texts([texts, LABELS, report.LABELS, TEXTS, catalog_texts(CitizenLabel)])
+    return all_texts([texts, LABELS, report.LABELS, catalog_texts(Label), catalog_texts(CitizenLabel)])
 
 
 @pytest.mark.usefixtures("fhir")

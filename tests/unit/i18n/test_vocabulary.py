@@ -25,7 +25,11 @@ DEPRECATED_TERMS = {
     "docs/en": ("in touch", "to the content", "what needs a person", r"\bkinds and stages"),
 }
 """Patterns by directory. Readers would not recognize these terms as synonyms of the current ones."""
-CATALOGS = ("i18n/locale/pages.po", "locale/ru/LC_MESSAGES/notices.po", "locale/ru/LC_MESSAGES/help.po")
+CATALOGS = (
+    "locale/ru/LC_MESSAGES/pages.po",
+    "locale/ru/LC_MESSAGES/notices.po",
+    "locale/ru/LC_MESSAGES/help.po",
+)
 
 
 def find_terms(text: str, terms: tuple[str, ...]) -> list[str]:

@@ -21,7 +21,6 @@ from markdown.extensions.toc import slugify_unicode
 from medmost.cli.main import app
 from medmost.console import manual
 from medmost.features.notifications.catalog import NOTIFICATIONS
-from medmost.i18n.texts import TEXTS
 from medmost.web.menu import GROUPS
 from medmost_stand import faults
 from medmost_stand.main import settings_of
@@ -277,10 +276,8 @@ def test_every_page_is_in_the_contents() -> None:
 @pytest.mark.parametrize("lang", ["en", "ru"])
 def test_console_page_uses_the_menu_labels(lang: str) -> None:
     page = text_of(ROOT / f"docs/{lang}/console.md")
-    for path, label_key in (
-        (path, label_key) for _, pages in GROUPS for path, label_key, _ in pages if path != "/help"
-    ):
-        name = TEXTS[lang][label_key] if lang == "en" else f"«{TEXTS[lang][label_key]}»"
+    for path, label in ((path, label) for _, pages in GROUPS for path, label, _ in pages if path != "/help"):
+        name = label.text("en") if lang == "en" else f"«{label.text('ru')}»"
         assert f"\n| {name}, `{path}`" in page
 
 

@@ -11,17 +11,22 @@ from pathlib import Path
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tools.translations import template_messages
 
 from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.console.routes import ROUTES
 from medmost.dispatch import OPERATIONS
 from medmost.domain.errors import Fatal, MedmostError, Transient
+from medmost.domain.states import PairState
 from medmost.features.checks import views as systems_page
 from medmost.features.conflicts import views as conflict_pages
-from medmost.features.mappings import views as admin_pages
+from medmost.features.mappings.views import RISK_LABELS
 from medmost.features.pairs import views as records
+from medmost.i18n import choices
 from medmost.i18n.formatting import MAX_DIFF_CHARS, as_text, compared, look_alike
-from medmost.i18n.texts import TEXTS
+from medmost.i18n.journal_labels import ACTION_LABELS
+from medmost.i18n.labels import Label
+from medmost.web.confirmations import CONFIRMATION_LABELS
 from medmost.web.csv_export import FORMULA_PREFIXES, as_csv, as_sheet_csv
 from medmost.web.guards import safe_redirect_target
 from medmost.web.rendering import template_directories
@@ -73,26 +78,33 @@ def test_no_template_shadows_another() -> None:
 
 
 def test_every_text_used_in_a_template_exists() -> None:
-    used: set[str] = set()
     assert len(TEMPLATES) > 30
-    for template in TEMPLATES:
-        used |= set(re.findall(r"\bt\.([a-z_]+)\b(?!\()", template.read_text(encoding="utf-8")))
-    assert used - {"get"} - set(TEXTS["ru"]) == set()
+    used = set(template_messages(TEMPLATES))
+    assert len(used) > 300
+    untranslated = [
+        entry for entry in used if Label(entry.message, context=entry.context).text("ru") == entry.message
+    ]
+    assert untranslated == []
 
 
-def test_texts_with_computed_keys_exist() -> None:
-    for prefix, names in {
-        "role_": list(Role),
-        "state_": [*conflict_pages.STATES, *records.WAITING],
-        "how_": ["gosuslugi", "emias", "value", "leave"],
-        "presence_": ["here", "never", "gone"],
-        "severity_": ["ok", "warning", "problem"],
-        "risk_": ["safe", "risky", "breaking"],
-    }.items():
-        assert {prefix + name for name in names} <= set(TEXTS["ru"])
-    for module in (conflict_pages, records, systems_page, admin_pages):
-        message_keys = set(re.findall(r"\?said=([a-z_]+)", Path(module.__file__).read_text(encoding="utf-8")))
-        assert {f"said_{name}" for name in message_keys} <= set(TEXTS["ru"])
+def test_every_code_has_a_label() -> None:
+    for labels, codes in (
+        (choices.ROLE_LABELS, list(Role)),
+        (choices.CONFLICT_STATE_LABELS, conflict_pages.STATES),
+        (choices.PAIR_STATE_LABELS, [*PairState, *records.WAITING]),
+        (choices.RESOLUTION_LABELS, ["gosuslugi", "emias", "value", "leave"]),
+        (choices.PRESENCE_LABELS, ["here", "never", "gone"]),
+        (systems_page.SEVERITY_LABELS, ["ok", "warning", "problem"]),
+        (RISK_LABELS, ["safe", "risky", "breaking"]),
+    ):
+        assert set(codes) <= set(labels["ru"])
+    confirmations = {
+        name
+        for path in SOURCES.rglob("*.py")
+        for name in re.findall(r"[?&]said=([a-z_]+)", path.read_text("utf-8"))
+    }
+    assert len(confirmations) > 20
+    assert confirmations <= set(CONFIRMATION_LABELS["ru"])
 
 
 def test_every_journal_action_has_a_label() -> None:
@@ -107,7 +119,7 @@ def test_every_journal_action_has_a_label() -> None:
         for groups in re.findall(pattern, path.read_text("utf-8"))
     }
     assert len(actions) > 40
-    assert {action for action in actions if f"act_{re.sub('[.-]', '_', action)}" not in TEXTS["ru"]} == set()
+    assert {action for action in actions if re.sub("[.-]", "_", action) not in ACTION_LABELS["ru"]} == set()
 
 
 def test_admin_cannot_view_patient_records() -> None:
@@ -160,11 +172,11 @@ def test_error_maps_to_the_right_http_status(error: MedmostError, status: int) -
 @pytest.mark.parametrize(
     ("mine", "other", "said"),
     [
-        ("Б\u0065леньк\u0438й", "Беленький", ["sign_latin"]),
+        ("Б\u0065леньк\u0438й", "Беленький", ["latin"]),
         ("Беленький", "Белинький", []),
         ("AB-17", "AC-17", []),
-        ("Пудова\u2011Заречье", "Пудова-Заречье", ["sign_hyphen"]),
-        ("Анна\u00a0Мария", "Анна Мария", ["sign_space"]),
+        ("Пудова\u2011Заречье", "Пудова-Заречье", ["hyphen"]),
+        ("Анна\u00a0Мария", "Анна Мария", ["space"]),
     ],
 )
 def test_lookalike_characters_are_reported(mine: str, other: str, said: list[str]) -> None:

@@ -12,7 +12,7 @@ from rich.text import Text
 from medmost.features.brakes.schemas import ListBrakes, ReleaseBrakes, ShowBrake
 from medmost.i18n.brakes import REASONS
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, display_name, table, translations
+from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
 from medmost.terminal.results import OPERATIONS
@@ -67,12 +67,11 @@ def print_brakes(rows: list[dict[str, Any]]) -> None:
         return
     from medmost.i18n.formatting import brake_in_words
 
-    labels = translations()
     stops = table(
         "ID",
         localized("код", "code"),
         localized("система", "system"),
-        labels["kind"],
+        translate("Data type"),
         localized("с", "since"),
     )
     for brake in rows:
@@ -114,18 +113,17 @@ def print_held_changes(brake: dict[str, Any]) -> None:
 
 def held_changes_table(rows: list[dict[str, Any]]) -> Table:
     """Return a table of the changes that a brake holds."""
-    labels = translations()
     change_table = table(
         "ID",
-        labels["kind"],
-        labels["record"],
+        translate("Data type"),
+        translate("Record"),
         localized("куда", "to"),
-        labels["brake_does"],
+        translate("Action"),
     )
     for row in rows:
         operation = localized(*OPERATIONS[row["does"]]) if row["does"] else "–"
         fields = ", ".join(field["title"][lang()] for field in row.get("fields", []))
-        released_label = f" ({labels['brake_let']})" if row["let_through"] else ""
+        released_label = f" ({translate('allowed', context='held change')})" if row["let_through"] else ""
         description = (f"{operation}: {fields}" if fields else operation) + released_label
         change_table.add_row(
             row["id"], display_name(row["kind"]), row["key"] or "–", display_name(row["side"]), description

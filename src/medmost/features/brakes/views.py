@@ -13,6 +13,7 @@ from medmost.features.brakes.schemas import HeldChange, ListBrakes, ReleaseBrake
 from medmost.features.common.views import record_names
 from medmost.i18n.brakes import REASONS
 from medmost.i18n.formatting import format_value
+from medmost.i18n.labels import Choices, Label
 from medmost.web.filters import list_query
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
@@ -20,6 +21,14 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
 CHANGE_FILTERS: Final = ("all", "deletes", "others")
+
+CHANGE_FILTER_LABELS: Final = Choices(
+    {
+        "all": Label("all"),
+        "deletes": Label("deletions"),
+        "others": Label("the rest"),
+    }
+)
 
 
 @get("/brakes", include_in_schema=False, opt=STATE)
@@ -60,6 +69,7 @@ async def _render_brake(
         names=await record_names(request, ports, [row.pair for row in details.rows]),
         reasons=REASONS,
         trouble=error,
+        change_filter_labels=CHANGE_FILTER_LABELS,
     )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import Any, Final, cast
 
 from litestar import Response, get, post
 from litestar.response import Redirect
@@ -19,16 +19,41 @@ from medmost.features.bulk.schemas import (
 )
 from medmost.features.common.views import record_names
 from medmost.features.conflicts.views import bulk_undo_offer, conflict_context
+from medmost.i18n.labels import Choices, Label
 from medmost.web.filters import list_query, to_operation_fields, valid_filters
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
 from medmost.web.rendering import render_screen
 
+BULK_ACTION_LABELS: Final = Choices(
+    {
+        "brakes.release": Label("Allow deletions after a safety stop"),
+        "conflicts.resolve": Label("Resolve conflicts"),
+        "dead.drop": Label("Discard failed deliveries"),
+        "dead.retry": Label("Retry failed deliveries"),
+        "pairs.release": Label("Recheck held records"),
+    }
+)
+
+BULK_STATE_LABELS: Final = Choices(
+    {
+        "done": Label("done"),
+        "proposed": Label("awaiting approval"),
+        "withdrawn": Label("withdrawn"),
+    }
+)
+
 
 @get("/bulk", include_in_schema=False, opt=RECORDS)
 async def proposals(request: WebRequest, ports: Ports) -> Response[str]:
     rows = await ports.run(ListBulks())
-    return render_screen(request, "bulk.html", rows=rows)
+    return render_screen(
+        request,
+        "bulk.html",
+        rows=rows,
+        bulk_action_labels=BULK_ACTION_LABELS,
+        bulk_state_labels=BULK_STATE_LABELS,
+    )
 
 
 @post("/bulk", include_in_schema=False, opt=WORK, status_code=303)
@@ -76,6 +101,8 @@ async def proposal(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
         fields=[conflict_context(line, lang) for line in bulk.lines]
         if bulk.act == "conflicts.resolve"
         else [],
+        bulk_action_labels=BULK_ACTION_LABELS,
+        bulk_state_labels=BULK_STATE_LABELS,
     )
 
 

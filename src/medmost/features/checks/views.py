@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, Final
 
 from litestar import Response, get, post
 from litestar.exceptions import NotFoundException
@@ -17,10 +17,40 @@ from medmost.features.checks.schemas import CheckSystems
 from medmost.features.common.views import apply_pause_form
 from medmost.features.schedule.schemas import ShowSchedule
 from medmost.features.status.presenters import build_overview
+from medmost.i18n.labels import Choices, Label
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
+
+ENVIRONMENT_LABELS: Final = Choices(
+    {
+        "production": Label("production"),
+        "stand": Label("simulator"),
+        "test": Label("test"),
+    }
+)
+
+BOOKING_ACTION_LABELS: Final = Choices({"book": Label("Book"), "cancel": Label("Cancel")})
+
+BOOKING_OUTCOME_LABELS: Final = Choices(
+    {
+        "done": Label("done"),
+        "hung_up": Label("Gosuslugi did not wait for the response"),
+        "late": Label("EMIAS timed out"),
+        "lost": Label("medmost was interrupted"),
+        "refused": Label("rejected by EMIAS"),
+        "taken": Label("slot already taken"),
+    }
+)
+
+SEVERITY_LABELS: Final = Choices(
+    {
+        "ok": Label("OK"),
+        "problem": Label("error"),
+        "warning": Label("warning"),
+    }
+)
 
 
 async def _render_page(request: WebRequest, ports: ConsolePorts, check_result: Any) -> Response[str]:
@@ -32,7 +62,16 @@ async def _render_page(request: WebRequest, ports: ConsolePorts, check_result: A
     if ports.soap:
         bookings = await ports.run(ShowBookings())
     return render_screen(
-        request, "systems.html", view=view, ends=schedule.systems, told=check_result, booked=bookings
+        request,
+        "systems.html",
+        view=view,
+        ends=schedule.systems,
+        told=check_result,
+        booked=bookings,
+        booking_action_labels=BOOKING_ACTION_LABELS,
+        booking_outcome_labels=BOOKING_OUTCOME_LABELS,
+        environment_labels=ENVIRONMENT_LABELS,
+        severity_labels=SEVERITY_LABELS,
     )
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from litestar import Response, get, post
 from litestar.response import Redirect
 
@@ -9,11 +11,48 @@ from medmost.auth.roles import VALUES, WORK
 from medmost.domain.errors import Fatal, MedmostError, Refused
 from medmost.features.citizen.schemas import MAX_TEXT_LENGTH, STATES, DecideReport, ListReports
 from medmost.features.common.views import record_names
+from medmost.i18n.labels import Choices, Label
 from medmost.web.filters import parse_filters
 from medmost.web.guards import WebRequest
 from medmost.web.params import LIST_PAGE_SIZE, Id, Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
+
+REPORT_STATE_LABELS: Final = Choices(
+    {
+        "open": Label("Open"),
+        "confirmed": Label("Confirmed"),
+        "rejected": Label("Rejected", context="report filter"),
+    }
+)
+
+REPORT_TOPIC_LABELS: Final = Choices(
+    {"error": Label("error in a record"), "not_mine": Label("not their record")}
+)
+
+REPORT_EFFECT_LABELS: Final = Choices(
+    {
+        "blocked": Label(
+            "The record is blocked until the clinic deletes it or assigns it to another patient. If "
+            "it turns out to be correct, unblock it."
+        ),
+        "error": Label(
+            "The record is sent as usual. If the error is real, have it corrected in the source system."
+        ),
+        "not_mine": Label(
+            "The record is hidden from the citizen and is not sent. Ask the clinic whose it is. Do "
+            "not name another patient in your reply."
+        ),
+    }
+)
+
+CONFIRM_BUTTON_LABELS: Final = Choices(
+    {"error": Label("Confirm the error"), "not_mine": Label("Not theirs: keep it blocked")}
+)
+
+REJECT_BUTTON_LABELS: Final = Choices(
+    {"error": Label("No error found"), "not_mine": Label("It is theirs: unblock it")}
+)
 
 
 async def _page(
@@ -38,6 +77,11 @@ async def _page(
         max_length=MAX_TEXT_LENGTH,
         draft=draft,
         trouble=trouble,
+        confirm_button_labels=CONFIRM_BUTTON_LABELS,
+        reject_button_labels=REJECT_BUTTON_LABELS,
+        report_effect_labels=REPORT_EFFECT_LABELS,
+        report_state_labels=REPORT_STATE_LABELS,
+        report_topic_labels=REPORT_TOPIC_LABELS,
     )
 
 

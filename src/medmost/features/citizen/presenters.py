@@ -13,15 +13,15 @@ import msgspec
 
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW, moscow_time
-from medmost.features.citizen.export import CLINIC_FIELDS, PolicyCopy
-from medmost.features.citizen.history import Flowed, PolicyHistory
-from medmost.features.citizen.labels import (
+from medmost.features.citizen.choices import (
     FIELD_VALUE_LABELS,
     RECORD_KIND_LABELS,
     RECORD_STATE_LABELS,
     SENT_KIND_LABELS,
     STATUS_LABELS,
 )
+from medmost.features.citizen.export import CLINIC_FIELDS, PolicyCopy
+from medmost.features.citizen.history import Flowed, PolicyHistory
 from medmost.features.citizen.policies import Choice, can_renew
 from medmost.features.citizen.receipts import Receipt
 from medmost.features.citizen.reports import OwnReport

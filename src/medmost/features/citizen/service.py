@@ -14,9 +14,9 @@ import structlog
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.record import BOTH, Side
 from medmost.features.citizen import consent, export, history, reports
+from medmost.features.citizen.choices import POLICY_HELP_LABELS
 from medmost.features.citizen.consent import Document
 from medmost.features.citizen.export import PolicyCopy
-from medmost.features.citizen.labels import POLICY_HELP_LABELS
 from medmost.features.citizen.policies import Choice, can_renew, choices_of
 from medmost.features.citizen.receipts import Receipt, receipts_of
 from medmost.features.citizen.reports import OwnReport

@@ -21,7 +21,7 @@ from medmost.auth.roles import Right
 from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.domain.values.moscow_time import moscow_time
 from medmost.features.citizen import presenters
-from medmost.features.citizen.labels import TEMPLATE_LABELS
+from medmost.features.citizen.choices import TEMPLATE_LABELS
 from medmost.features.citizen.presenters import choices_of, paper_of, story_of
 from medmost.features.citizen.schemas import MAX_TEXT_LENGTH
 from medmost.features.citizen.service import Linking

@@ -16,8 +16,9 @@ from medmost.features.conflicts.schemas import (
     RestoreValue,
     ShowConflict,
 )
+from medmost.i18n.choices import CONFLICT_STATE_LABELS, EDIT_LABELS, PRESENCE_LABELS, RESOLUTION_LABELS
 from medmost.terminal.execute import act, ask, perform
-from medmost.terminal.formatting import at, display_name, table, translations
+from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
 from medmost.terminal.output import lang, localized, out, print_error, print_localized
 
@@ -45,9 +46,9 @@ def print_conflicts(page: dict[str, Any]) -> None:
     if not page["rows"]:
         print_localized("Конфликтов нет", "No conflicts")
         return
-    labels, has_values = translations(), "codes" in page["rows"][0]
+    has_values = "codes" in page["rows"][0]
     sides = tuple(map(display_name, SYSTEM_NAMES)) if has_values else ()
-    conflict_table = table("ID", labels["record"], labels["field"], *sides)
+    conflict_table = table("ID", translate("Record"), translate("Field"), *sides)
     for row in page["rows"]:
         key = f"{display_name(row['kind'])} · {row['key']}"
         side_values = [_format_side(row, side) for side in SYSTEM_NAMES] if has_values else []
@@ -68,29 +69,27 @@ def _format_side(row: dict[str, Any], side: str) -> str:
     """Format one system's value in a conflict, and indicate if it is probably the correct one."""
     from medmost.i18n.formatting import format_value
 
-    labels = translations()
     if row["field"] == "*":
-        return labels.get(f"presence_{row['presence'].get(side)}", "–")
+        return PRESENCE_LABELS[lang()].get(row["presence"].get(side), "–")
     value = format_value(row[side], row["codes"], lang()) or "–"
-    return f"{value} ({labels['likely']})" if row["likely"] == side else value
+    return f"{value} ({translate('probably correct')})" if row["likely"] == side else value
 
 
 def print_conflict(row: dict[str, Any]) -> None:
     """Print a conflict: each system's value, when and by whom it was changed, and how to resolve it."""
     from medmost.i18n.formatting import decider
 
-    labels = translations()
     out.print(f"{display_name(row['kind'])} · {row['key']}: {row['title'][lang()]}", style="bold")
     for side in SYSTEM_NAMES:
-        value = _format_side(row, side) if "codes" in row or row["field"] == "*" else labels["hidden_short"]
+        value = _format_side(row, side) if "codes" in row or row["field"] == "*" else translate("hidden")
         out.print(f"  {display_name(side)}: {value}")
         if edit := row["edits"].get(side):
             by = f", {edit['by']}" if edit["by"] else ""
-            out.print(f"    {labels['edited_' + edit['what']]} {at(edit['at'])}{by}")
+            out.print(f"    {EDIT_LABELS[lang()][edit['what']]} {at(edit['at'])}{by}")
     if row["state"] != "open":
-        how = f": {labels['how_' + row['how']]}" if row["how"] else ""
+        how = f": {RESOLUTION_LABELS[lang()][row['how']]}" if row["how"] else ""
         by = f", {decider(row['decided_by'], lang())}, {at(row['decided_at'])}" if row["decided_by"] else ""
-        out.print(f"{labels['state_' + row['state']]}{how}{by}")
+        out.print(f"{CONFLICT_STATE_LABELS[lang()][row['state']]}{how}{by}")
         return
     command = f"medmost conflicts resolve {row['id']} --take emias"
     print_localized(f"Разрешить: {command} (или gosuslugi)", f"To resolve: {command} (or gosuslugi)")

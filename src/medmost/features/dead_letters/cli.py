@@ -8,7 +8,7 @@ import typer
 
 from medmost.features.dead_letters.schemas import DropDead, ListDead, RetryDead
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, display_name, kind_label, table, translations
+from medmost.terminal.formatting import at, display_name, kind_label, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
 from medmost.terminal.output import localized, out, print_localized
 
@@ -18,13 +18,12 @@ def print_dead_letters(rows: list[dict[str, Any]]) -> None:
     if not rows:
         print_localized("Недоставленных изменений нет", "No failed deliveries")
         return
-    labels = translations()
     delivery_table = table(
         "ID",
-        labels["record"],
+        translate("Record"),
         localized("куда", "to"),
         localized("с", "since"),
-        labels["why"],
+        translate("Reason"),
     )
     for row in rows:
         reason = localized(

@@ -21,7 +21,7 @@ from medmost.domain.errors import Fatal, MedmostError, Refused
 from medmost.features.documents.cda.preview import read_preview
 from medmost.features.documents.schemas import ListDocuments, ShowDocument, SignDocument
 from medmost.features.documents.views import read_signature
-from medmost.i18n.texts import TEXTS
+from medmost.i18n.labels import Label
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
@@ -43,7 +43,8 @@ class UploadResult(msgspec.Struct, frozen=True):
 def _snils(request: WebRequest) -> str:
     if snils := current_user(request).snils:
         return snils
-    raise Fatal("MM-USER-SNILS", TEXTS["ru"]["signing_no_snils"], TEXTS["en"]["signing_no_snils"])
+    message = Label("Your account has no SNILS. Contact an administrator.")
+    raise Fatal("MM-USER-SNILS", message.text("ru"), message.text("en"))
 
 
 async def _render(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from litestar import Response, get, post
 from litestar.datastructures import UploadFile
@@ -16,6 +16,7 @@ from medmost.features.common.views import assignments_of, kinds_of, record_names
 from medmost.features.documents.drafts import EDITIONS
 from medmost.features.documents.schemas import ListDocuments, ShowDocument, SignDocument
 from medmost.features.pairs.schemas import FindPairs, ListClinics
+from medmost.i18n.labels import Choices, Label
 from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters
 from medmost.web.guards import WebRequest
 from medmost.web.params import LIST_PAGE_SIZE, Id, Ports
@@ -23,6 +24,16 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
 """The maximum size of a signature in bytes. A signature contains one or a few certificates."""
+
+DOCUMENT_STATE_LABELS: Final = Choices(
+    {
+        "unsigned": Label("awaiting signature"),
+        "signed": Label("signed", context="document filter"),
+        "sent": Label("sent to РЭМД"),
+        "registered": Label("registered"),
+        "refused": Label("rejected by РЭМД"),
+    }
+)
 
 
 def _filters(request: WebRequest) -> dict[str, Any]:
@@ -77,6 +88,7 @@ async def _render_list(
         stopped=listing.stopped,
         warnings=listing.warnings,
         trouble=error,
+        document_state_labels=DOCUMENT_STATE_LABELS,
     )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Final
 
 import typer
 
@@ -15,8 +15,10 @@ from medmost.features.double_entry.schemas import (
     ShowEntry,
     ShowNeeded,
 )
+from medmost.i18n.choices import VERDICT_LABELS
+from medmost.i18n.labels import Choices, Label
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, display_name, table, translations
+from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import lang, localized, out, print_localized
 
@@ -25,6 +27,14 @@ app = typer.Typer()
 Organization = Annotated[
     str | None, typer.Option("--organization", help="only records of the organization with this OID")
 ]
+
+COLUMN_LABELS: Final = Choices(
+    {
+        "kind": Label("Data type"),
+        "organization": Label("Organization"),
+        "field": Label("Field"),
+    }
+)
 
 
 @app.command("list")
@@ -121,7 +131,7 @@ def entries_numbers(
 
 def _verdict_label(name: str) -> str:
     """Return a verdict's label."""
-    return translations().get(f"judged_{name}", display_name(name))
+    return VERDICT_LABELS[lang()].get(name, display_name(name))
 
 
 def _field_titles(row: dict[str, Any]) -> str:
@@ -141,7 +151,7 @@ def _print_entry(entry: dict[str, Any]) -> None:
 
     _print_summary(entry)
     if "entered" in entry:
-        rows = table(translations()["field"], "medmost", localized("сотрудник", "staff"))
+        rows = table(translate("Field"), "medmost", localized("сотрудник", "staff"))
         for name in entry["fields"]:
             values = (
                 format_value((entry[source] or {}).get(name), entry["codes"].get(name, {}), lang()) or "–"
@@ -189,7 +199,7 @@ def _print_statistics(rows: list[dict[str, Any]]) -> None:
     statistics = table()
     group_columns = list(rows[0])[: list(rows[0]).index("compared")]
     for column in group_columns:
-        statistics.add_column(translations().get(column, column), overflow="fold")
+        statistics.add_column(COLUMN_LABELS[lang()].get(column, column), overflow="fold")
     for column in (localized("сравнений", "compared"), "medmost", localized("сотрудники", "staff")):
         statistics.add_column(column, justify="right", no_wrap=True)
     for row in rows:

@@ -15,8 +15,8 @@ from medmost.features.common.views import assignments_of, kinds_of, record_names
 from medmost.features.double_entry.schemas import Entry, JudgeEntries, ListCorrections, ListEntries, ShowEntry
 from medmost.features.pairs.schemas import Clinic, ListClinics
 from medmost.i18n.formatting import compared, format_value
+from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
-from medmost.i18n.texts import TEXTS
 from medmost.web.filters import list_query
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import LIST_PAGE_SIZE, Id, Ports, current_user, is_htmx_request
@@ -77,7 +77,10 @@ def _side_by_side(entry: Entry, lang: Lang) -> list[tuple[str, Any, Any]]:
     """Return rows of (field, medmost's value, the user's value), with differing characters marked."""
     planned, entered, codes = entry.would_write or {}, entry.entered or {}, entry.codes
     if entry.fields == [RECORD]:
-        present, missing = [(TEXTS[lang]["entry_there"], False)], [(TEXTS[lang]["entry_missing"], False)]
+        present, missing = (
+            [(Label("the same record").text(lang), False)],
+            [(Label("no record").text(lang), False)],
+        )
         is_delete = entry.operation == "delete"
         return [
             (entry.titles[RECORD][lang], missing if is_delete else present, present if is_delete else missing)

@@ -19,10 +19,11 @@ from medmost.features.dead_letters.schemas import ListDead
 from medmost.features.double_entry.schemas import ListCorrections
 from medmost.features.exports.schemas import NotePrint
 from medmost.features.pairs.schemas import Line, ListClinics, ListPairs
+from medmost.i18n.choices import CONFLICT_STATE_LABELS, HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.i18n.field_errors import unfit_reason
 from medmost.i18n.formatting import at, format_value
+from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, kind_name, system_name
-from medmost.i18n.texts import TEXTS
 from medmost.web.filters import parse_filters, to_operation_fields
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports, current_user
@@ -35,6 +36,17 @@ NAMED_AT_ONCE: Final = 50
 LONGEST: Final = 60
 """The maximum number of characters displayed for a value."""
 
+AGE_LABELS: Final = Choices(
+    {
+        "1": Label("over an hour"),
+        "24": Label("over a day"),
+        "72": Label("over three days"),
+        "168": Label("over a week"),
+    }
+)
+
+ASSIGNEE_LABELS: Final = Choices({"free": Label("unassigned"), "mine": Label("me")})
+
 
 class Row(NamedTuple):
     """A row of a printout. `key` is the masked record key, for users who may not see names."""
@@ -46,6 +58,7 @@ class Row(NamedTuple):
 
 
 Filters = dict[str, Any]
+Reader = Callable[[WebRequest, ConsolePorts, Filters], Awaitable[list[Row]]]
 
 
 async def _conflicts(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
@@ -57,7 +70,7 @@ async def _conflicts(request: WebRequest, ports: ConsolePorts, chosen: Filters) 
 
 
 def _of_conflict(row: ConflictLine, lang: Lang) -> list[str]:
-    codes, hidden = row.codes or {}, TEXTS[lang]["hidden_short"]
+    codes, hidden = row.codes or {}, Label("hidden").text(lang)
     shown = (row.gosuslugi, row.emias)
     sides = [hidden if value is UNSET else format_value(value, codes, lang) for value in shown]
     return [row.title[lang], *(text[:LONGEST] for text in sides), at(row.since, lang)]
@@ -69,15 +82,14 @@ async def _waiting(request: WebRequest, ports: ConsolePorts, chosen: Filters) ->
 
 
 def _of_pair(row: Line, lang: Lang) -> list[str]:
-    labels = TEXTS[lang]
     problems = [
         f"{problem.title[lang]}: {unfit_reason(problem.reason, problem.allowed, lang)}"
         for problem in row.problems[:3]
     ]
     side, _, refusal = (row.refused or "").partition(" ")
     refused = [f"{system_name(side, lang)}: {refusal}"] if refusal else []
-    held = [labels.get(f"hold_{row.hold}", row.hold)] if row.hold else []
-    return [labels.get(f"state_{row.state}", row.state), "; ".join([*refused, *held, *problems])]
+    held = [HOLD_LABELS[lang].get(row.hold, row.hold)] if row.hold else []
+    return [PAIR_STATE_LABELS[lang].get(row.state, row.state), "; ".join([*refused, *held, *problems])]
 
 
 async def _dead(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
@@ -102,15 +114,19 @@ async def _corrections(request: WebRequest, ports: ConsolePorts, chosen: Filters
     ]  # fmt: skip
 
 
-SHEETS: Final[
-    dict[
-        str, tuple[str, tuple[str, ...], Callable[[WebRequest, ConsolePorts, Filters], Awaitable[list[Row]]]]
-    ]
-] = {
-    "conflicts": ("menu_conflicts", ("field", "gosuslugi", "emias", "since_when"), _conflicts),
-    "waiting": ("menu_waiting", ("state", "why"), _waiting),
-    "dead": ("menu_dead", ("target", "since_when", "why"), _dead),
-    "corrections": ("entries_correct", ("correct_at", "fields", "organization", "since_when"), _corrections),
+SHEETS: Final[dict[str, tuple[Label, tuple[Label, ...], Reader]]] = {
+    "conflicts": (
+        Label("Conflicts"),
+        (Label("Field"), Label("Gosuslugi"), Label("EMIAS"), Label("Since")),
+        _conflicts,
+    ),
+    "waiting": (Label("Needs review"), (Label("State"), Label("Reason")), _waiting),
+    "dead": (Label("Failed deliveries"), (Label("Target"), Label("Since"), Label("Reason")), _dead),
+    "corrections": (
+        Label("To fix"),
+        (Label("Fix in"), Label("Fields"), Label("Organization"), Label("Since")),
+        _corrections,
+    ),
 }
 """The title, the columns after the record column and the query function of each list."""
 
@@ -145,24 +161,31 @@ async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -
         [f"{names.get(row.pair) or row.key or f'№ {row.pair}'} · {kinds[row.kind]}", *row.cells]
         for row in rows
     ]
+    headers = [column.text(lang) for column in (Label("Record"), *columns)]
     return render_screen(
-        request, "sheet.html", title=title, columns=("record", *columns), more=len(found) > MOST,
-        now=time.time(), chosen=await _in_words(request, ports, query), rows=lines,
-    )  # fmt: skip
+        request,
+        "sheet.html",
+        title=title.text(lang),
+        columns=headers,
+        more=len(found) > MOST,
+        now=time.time(),
+        chosen=await _in_words(request, ports, query),
+        rows=lines,
+    )
 
 
 async def _in_words(request: WebRequest, ports: ConsolePorts, query: Filters) -> list[str]:
     """Return the active filters, labeled as they are on the list page."""
     lang = page_language(request)
-    labels, clinic = TEXTS[lang], query.get("clinic") or query.get("organization")
+    clinic = query.get("clinic") or query.get("organization")
     names = {entry.oid: entry.name for entry in await ports.run(ListClinics())} if clinic else {}
     formatters: dict[str, Callable[[str], str]] = {
         "kind": lambda kind: kind_name(kind, lang, ports.titles),
-        "state": lambda state: labels.get(f"state_{state}", state),
+        "state": lambda state: {**PAIR_STATE_LABELS[lang], **CONFLICT_STATE_LABELS[lang]}.get(state, state),
         "field": lambda field: field_name(ports.kinds, lang, query.get("kind", ""), field),
         "clinic": lambda oid: names.get(oid, oid),
         "organization": lambda oid: names.get(oid, oid),
-        "older": lambda hours: f"{labels['waits']}: {labels[f'older_{hours}']}",
-        "whose": lambda whose: f"{labels['assigned']}: {labels[f'whose_{whose}']}",
+        "older": lambda hours: f"{Label('Waiting').text(lang)}: {AGE_LABELS[lang][hours]}",
+        "whose": lambda whose: f"{Label('Assigned to').text(lang)}: {ASSIGNEE_LABELS[lang][whose]}",
     }
     return [formatters[name](value) for name, value in query.items() if name in formatters]

@@ -14,6 +14,7 @@ import typer
 from rich.text import Text
 
 from medmost.domain.errors import Fatal
+from medmost.features.links.choices import LINK_STATE_LABELS
 from medmost.features.links.schemas import (
     ConfirmLink,
     FindLinks,
@@ -23,9 +24,9 @@ from medmost.features.links.schemas import (
     RevokeLink,
 )
 from medmost.terminal.execute import act, ask, exit_for_error, finish, perform
-from medmost.terminal.formatting import table, translations
+from medmost.terminal.formatting import table, translate
 from medmost.terminal.options import Config, Json, Since, Until, days, pair_id
-from medmost.terminal.output import err, localized, out, print_localized
+from medmost.terminal.output import err, lang, localized, out, print_localized
 from medmost.terminal.progress import show_progress
 
 app = typer.Typer()
@@ -235,16 +236,15 @@ def print_links(rows: list[dict[str, Any]]) -> None:
     if not rows:
         print_localized("Подключённых полисов нет", "No linked policies")
         return
-    text = translations()
     listed = table(
         "ID",
         localized("учётная запись", "account"),
         localized("полис", "policy"),
-        text["state"],
+        translate("State"),
     )
     for link in rows:
         cause = link.get("refusal") or link.get("suspension")
-        state = text.get(f"link_{link['state']}", link["state"])
+        state = LINK_STATE_LABELS[lang()].get(link["state"], link["state"])
         reason = f": {localized(cause['ru'], cause['en'])} ({cause['code']})" if cause else ""
         listed.add_row(str(link["id"]), str(link["oid"]), link["policy_number"], state + reason)
     out.print(listed)

@@ -9,6 +9,7 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import Right
 from medmost.domain.errors import Fatal, MedmostError
+from medmost.features.links.choices import LINK_STATE_LABELS
 from medmost.features.links.schemas import STATES, ConfirmLink, FindLinks, ImportLinks, ListLinks, RevokeLink
 from medmost.features.pairs.schemas import ListClinics
 from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters
@@ -57,6 +58,7 @@ async def _page(
         wanted=form.get("wanted", ""),
         entered=form.get("entered") or {},
         wrong=form.get("wrong"),
+        link_state_labels=LINK_STATE_LABELS,
     )
 
 

@@ -24,12 +24,32 @@ from medmost.features.mappings.schemas import (
     TryMapping,
 )
 from medmost.i18n.formatting import as_text
+from medmost.i18n.labels import Choices, Label
 from medmost.operations.results import Tried
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, paginate
 from medmost.web.rendering import render_screen
 
 MOST_CODES: Final = 10
+
+DRIFT_LABELS: Final = Choices(
+    {
+        "code": Label("new codes"),
+        "format": Label("format changed"),
+        "lost": Label("no longer returned"),
+        "new": Label("new field"),
+        "renamed": Label("renamed"),
+        "retyped": Label("value type changed"),
+    }
+)
+
+RISK_LABELS: Final = Choices(
+    {
+        "breaking": Label("the field is held"),
+        "risky": Label("needs review"),
+        "safe": Label("safe"),
+    }
+)
 
 
 @get("/drift", include_in_schema=False, opt=STATE)
@@ -42,9 +62,16 @@ async def drift(request: WebRequest, ports: Ports) -> Response[str]:
     for unknown in sorted(drifted.codes, key=lambda unknown: -unknown.count):
         codes.setdefault((unknown.system, unknown.kind, unknown.field), []).append(unknown.code)
     return render_screen(
-        request, "drift.html",
-        findings=findings, more=more, patches=drifted.patches, codes=codes, most_codes=MOST_CODES,
-    )  # fmt: skip
+        request,
+        "drift.html",
+        findings=findings,
+        more=more,
+        patches=drifted.patches,
+        codes=codes,
+        most_codes=MOST_CODES,
+        drift_labels=DRIFT_LABELS,
+        risk_labels=RISK_LABELS,
+    )
 
 
 @post("/drift/{id_:int}", include_in_schema=False, opt=SETTINGS, status_code=303)

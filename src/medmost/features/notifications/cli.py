@@ -8,10 +8,11 @@ import typer
 from rich.text import Text
 
 from medmost.features.notifications.schemas import AcknowledgeTroubles, ListTroubles, SendTestNotices
+from medmost.i18n.choices import EVENT_LABELS
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, display_name, table, translations
+from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import localized, out, print_localized
+from medmost.terminal.output import lang, localized, out, print_localized
 
 app = typer.Typer()
 
@@ -61,12 +62,11 @@ def print_incidents(rows: list[dict[str, Any]]) -> None:
     if not rows:
         print_localized("Открытых инцидентов нет", "No open incidents")
         return
-    labels = translations()
     incident_table = table(
-        localized("с", "since"), localized("событие", "event"), localized("где", "where"), labels["state"]
+        localized("с", "since"), localized("событие", "event"), localized("где", "where"), translate("State")
     )
     for row in rows:
-        event = labels.get(f"event_{row['event']}", row["event"])
+        event = EVENT_LABELS[lang()].get(row["event"], row["event"])
         location = " · ".join(display_name(name) for name in (row["system"], row["kind"]) if name)
         state = (
             localized("подтверждён", "acknowledged")

@@ -25,6 +25,7 @@ from medmost.features.notifications.schemas import (
     ShowRules,
 )
 from medmost.features.schedule.views import format_window, parse_window_input
+from medmost.i18n.labels import Choices, Label
 from medmost.operations.base import Request
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports
@@ -34,6 +35,28 @@ from medmost.web.rendering import render_screen
 TEXT_FIELDS: Final = ("name", "after", "least", *CONTACT_METHODS)
 MULTILINE_FIELDS: Final = ("urls", "duty")
 """Contact form fields that contain one entry per line."""
+
+CHANNEL_LABELS: Final = Choices(
+    {
+        "mail": Label("Mail"),
+        "mailto": Label("Mail"),
+        "mailtos": Label("Mail"),
+        "phone": Label("Phone"),
+        "telegram": Label("Telegram"),
+        "tgram": Label("Telegram"),
+    }
+)
+
+ADDRESS_EXAMPLE_LABELS: Final = Choices(
+    {
+        "mail": Label("Such as `anna@example.ru`"),
+        "phone": Label("For text messages, such as `+7 916 123-45-67`"),
+        "telegram": Label(
+            "A chat ID, such as `123456789` (get it from the bot `@userinfobot`), or a channel: "
+            "`@duty_channel`"
+        ),
+    }
+)
 
 
 async def _render_page(
@@ -61,6 +84,8 @@ async def _render_page(
         entered=entered,
         window=format_window,
         wrong=getattr(error, "field", None),
+        address_example_labels=ADDRESS_EXAMPLE_LABELS,
+        channel_labels=CHANNEL_LABELS,
     )
 
 

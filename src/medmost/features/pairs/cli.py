@@ -10,9 +10,11 @@ from rich.table import Table
 
 from medmost.domain.pair_ids import format_pair_id
 from medmost.domain.record import SYSTEM_NAMES
+from medmost.features.pairs.choices import SENT_BY_LABELS
 from medmost.features.pairs.schemas import ListPairs, ReleasePair, ShowPairs
+from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, kind_label, table, translations
+from medmost.terminal.formatting import at, kind_label, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, pair_id
 from medmost.terminal.output import lang, localized, out, print_localized
 
@@ -32,12 +34,11 @@ def print_review_list(rows: list[dict[str, Any]]) -> None:
 
 def pairs_table(rows: list[dict[str, Any]]) -> Table:
     """Return a table of records and their states."""
-    labels = translations()
-    pair_table = table("ID", labels["kind"], labels["record"], labels["state"])
+    pair_table = table("ID", translate("Data type"), translate("Record"), translate("State"))
     for row in rows:
         fields = ", ".join(problem["title"][lang()] for problem in row["problems"])
-        state = labels.get(f"state_{row['state']}", row["state"])
-        fields = fields or labels.get(f"hold_{row['hold']}", "")
+        state = PAIR_STATE_LABELS[lang()].get(row["state"], row["state"])
+        fields = fields or HOLD_LABELS[lang()].get(row["hold"], "")
         pair_table.add_row(
             format_pair_id(row["pair"]),
             kind_label(row),
@@ -55,7 +56,6 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
     from medmost.i18n.field_errors import unfit_reason, unfit_value
     from medmost.i18n.formatting import format_value, found_in
 
-    labels = translations()
     if len(cards) > MAX_CARDS:
         out.print(_summary_table(cards))
         print_localized("Подробнее: medmost pairs show ID", "Details: medmost pairs show ID")
@@ -63,11 +63,13 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
 
     def title(card: dict[str, Any], field: str) -> str:
         return (
-            labels["whole_record"] if field == "*" else str(card["titles"].get(field, {}).get(lang(), field))
+            translate("the whole record")
+            if field == "*"
+            else str(card["titles"].get(field, {}).get(lang(), field))
         )
 
     for card in cards:
-        state = labels.get(f"state_{card['state']}", card["state"])
+        state = PAIR_STATE_LABELS[lang()].get(card["state"], card["state"])
         name = f"{card['kind_title'][lang()]} {card['key'] or ''}".strip()
         out.print(f"{name} ({format_pair_id(card['pair'])}): {state}", style="bold")
         if card["refused"]:
@@ -96,7 +98,7 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
         for row in card["history"]:
             when, channel = (
                 format_value(row["at"], {}, lang()),
-                labels[f"sent_by_{row['channel'] or 'nobody'}"],
+                SENT_BY_LABELS[lang()][row["channel"] or "nobody"],
             )
             out.print(f"  {row['status']}, {when}: {channel}")
         for delivery in card["deliveries"]:
@@ -117,10 +119,9 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
 
 def _summary_table(cards: list[dict[str, Any]]) -> Table:
     """Return a table with one row per record."""
-    labels = translations()
-    pair_table = table("ID", labels["kind"], labels["record"], labels["state"])
+    pair_table = table("ID", translate("Data type"), translate("Record"), translate("State"))
     for card in cards:
-        state = labels.get(f"state_{card['state']}", card["state"])
+        state = PAIR_STATE_LABELS[lang()].get(card["state"], card["state"])
         pair_table.add_row(
             format_pair_id(card["pair"]), card["kind_title"][lang()], card["key"] or "–", state
         )

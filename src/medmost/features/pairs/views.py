@@ -13,6 +13,7 @@ from medmost.domain.errors import MedmostError
 from medmost.features.common.views import assignments_of, fingerprint_of, kinds_of, record_names
 from medmost.features.conflicts.views import field_comparisons
 from medmost.features.links.schemas import FollowLink
+from medmost.features.pairs.choices import CLINIC_REASON_LABELS, DELIVERY_STATE_LABELS, SENT_BY_LABELS
 from medmost.features.pairs.schemas import (
     INSURANCE,
     FindPairs,
@@ -25,8 +26,8 @@ from medmost.features.pairs.schemas import (
 )
 from medmost.i18n.formatting import as_text, format_value
 from medmost.i18n.journal_entries import record_history
+from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, system_name
-from medmost.i18n.texts import TEXTS
 from medmost.web.filters import parse_filters, to_operation_fields
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
@@ -87,11 +88,16 @@ async def _causes(request: WebRequest, ports: ConsolePorts, query: dict[str, Any
 
 def clinic_message(cause: UnreadCause, lang: Lang) -> str:
     """Return a message for the clinic that maintains these records. It uses the remote system's IDs."""
-    texts = TEXTS[lang]
-    reason = texts[f"clinic_{cause.reason}"] if f"clinic_{cause.reason}" in texts else texts["clinic_format"]
+    reason = CLINIC_REASON_LABELS[lang].get(cause.reason, CLINIC_REASON_LABELS[lang]["format"])
     refs = cause.refs[:MAX_REFS_IN_MESSAGE]
     omitted_count = cause.count - len(refs)
-    return texts["clinic_message"].format(
+    message = Label(
+        "Hello,\n\n"
+        'The field "{field}" is incorrect in some {system} records: {why}. Please correct it. The '
+        "records will then be sent automatically.\n\n"
+        "Record IDs: {records}"
+    )
+    return message.text(lang).format(
         system=system_name(cause.side, lang),
         field=cause.title[lang],
         why=reason.format(code=cause.code),
@@ -119,6 +125,8 @@ async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
         story=history,
         mark=change_marker,
         hands=await assignments_of(ports),
+        delivery_state_labels=DELIVERY_STATE_LABELS,
+        sent_by_labels=SENT_BY_LABELS,
     )
 
 

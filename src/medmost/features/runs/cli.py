@@ -6,11 +6,12 @@ from typing import Annotated, Any
 
 import typer
 
+from medmost.features.runs.choices import RUN_STATE_LABELS, TOTAL_LABELS
 from medmost.features.runs.schemas import ListRuns, ShowRun, SignRun
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, format_counts, table, translations
+from medmost.terminal.formatting import at, format_counts, table, translate
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import localized, out, print_localized
+from medmost.terminal.output import lang, localized, out, print_localized
 
 app = typer.Typer()
 
@@ -57,20 +58,19 @@ def print_runs(rows: list[dict[str, Any]]) -> None:
     if not rows:
         print_localized("Запусков ещё не было", "No runs yet")
         return
-    labels = translations()
-    run_table = table("ID", localized("начало", "started"), labels["state"], labels["outcome"])
+    run_table = table("ID", localized("начало", "started"), translate("State"), translate("Result"))
     for run in rows:
-        state = labels.get(f"run_{run['state']}", run["state"])
+        state = RUN_STATE_LABELS[lang()].get(run["state"], run["state"])
         if run["stands_still"]:
-            state += f", {labels['stands_still']}"
-        counts = {name: value for name, value in run["summary"].items() if f"sum_{name}" in labels}
+            state += f", {translate('stalled')}"
+        counts = {name: value for name, value in run["summary"].items() if name in TOTAL_LABELS[lang()]}
         eta = run["progress"]["eta_seconds"] if run["state"] == "running" else None
         remaining = "" if eta is None else localized(f"ещё {eta} с", f"{eta} s left")
         run_table.add_row(
             str(run["id"]),
             at(run["started_at"] or run["asked_at"]),
             state,
-            format_counts(counts, "sum_") or remaining,
+            format_counts(counts, TOTAL_LABELS) or remaining,
         )
     out.print(run_table)
 

@@ -13,6 +13,14 @@ from litestar.response import Redirect
 from medmost.auth.roles import AUTO_REFRESH, REPORTS, SETTINGS, STATE, VALUES, Right
 from medmost.features.common.views import kinds_of
 from medmost.features.runs.audit.report import in_words as describe_repair
+from medmost.features.runs.choices import (
+    AUDIT_LABELS,
+    PLAN_LABELS,
+    RUN_LIST_LABELS,
+    RUN_STATE_LABELS,
+    RUN_TYPE_LABELS,
+    TOTAL_LABELS,
+)
 from medmost.features.runs.schemas import AskRun, ListRuns, MakeReport, ShowFindingValues, ShowRun, SignRun
 from medmost.i18n.formatting import compared, format_value
 from medmost.web.csv_export import XLSX
@@ -41,6 +49,9 @@ async def _render_runs(request: WebRequest, ports: ConsolePorts) -> Response[str
         working=working,
         trend=completed_audits,
         kinds=await kinds_of(ports),
+        run_list_labels=RUN_LIST_LABELS,
+        run_state_labels=RUN_STATE_LABELS,
+        total_labels=TOTAL_LABELS,
     )
 
 
@@ -138,6 +149,10 @@ async def run(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -
         count_rows=_count_rows(report.get("kinds") or {}),
         findings=findings[:MAX_LISTED_FINDINGS],
         count=len(findings),
+        audit_labels=AUDIT_LABELS,
+        plan_labels=PLAN_LABELS,
+        run_state_labels=RUN_STATE_LABELS,
+        run_type_labels=RUN_TYPE_LABELS,
     )
 
 

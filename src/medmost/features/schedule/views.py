@@ -18,8 +18,8 @@ from medmost.config.limits import LIMIT_GROUPS
 from medmost.domain.errors import MedmostError
 from medmost.domain.values.maintenance_windows import DAYS
 from medmost.features.schedule.schemas import ReadNow, ResetLimits, SetLimits, ShowSchedule
+from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
-from medmost.i18n.texts import TEXTS
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
@@ -28,13 +28,36 @@ from medmost.web.rendering import render_screen
 _SHORT_DAYS: Final = dict(zip(("пн", "вт", "ср", "чт", "пт", "сб", "вс"), DAYS, strict=True))
 _WINDOW: Final = re.compile(r"(\S+) (\S+)-(\S+)")
 
+DAY_LABELS: Final = Choices(
+    {
+        "daily": Label("daily"),
+        "mon": Label("Mondays"),
+        "tue": Label("Tuesdays"),
+        "wed": Label("Wednesdays"),
+        "thu": Label("Thursdays"),
+        "fri": Label("Fridays"),
+        "sat": Label("Saturdays"),
+        "sun": Label("Sundays"),
+    }
+)
+
+LIMIT_LABELS: Final = Choices(
+    {
+        "deletes_percent": Label("Deletions per cycle, % of records"),
+        "deletes_least": Label("Deletions always allowed"),
+        "deletes_most": Label("Max deletions per cycle"),
+        "changes_percent": Label("Changes per cycle, % of records"),
+        "changes_least": Label("Changes always allowed"),
+    }
+)
+
 
 def format_window(text: str, lang: Lang) -> str:
     """Format a time window such as `sun 01:00-05:00` for display."""
-    match, texts = _WINDOW.fullmatch(text), TEXTS[lang]
+    match = _WINDOW.fullmatch(text)
     if match is None:
         return text
-    day = texts.get(f"day_{match[1]}") or (
+    day = DAY_LABELS[lang].get(match[1]) or (
         ".".join(reversed(match[1].split("-"))) if lang == "ru" else match[1]
     )
     return f"{day} {match[2]}–{match[3]}"
@@ -46,7 +69,7 @@ def parse_window_input(text: str, lang: Lang) -> str:
     This does not validate the text. Invalid windows are rejected later.
     """
     day, _, hours = text.strip().rpartition(" ")
-    names = {TEXTS[lang][f"day_{day_code}"]: day_code for day_code in ("daily", *DAYS)} | _SHORT_DAYS
+    names = {DAY_LABELS[lang][day_code]: day_code for day_code in ("daily", *DAYS)} | _SHORT_DAYS
     return f"{names.get(day.lower(), day)} {hours.replace('–', '-')}"
 
 
@@ -69,6 +92,8 @@ async def _render_page(
         place=section,
         trouble=error,
         entered=entered,
+        day_labels=DAY_LABELS,
+        limit_labels=LIMIT_LABELS,
     )
 
 

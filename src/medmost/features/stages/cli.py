@@ -9,7 +9,7 @@ from rich.text import Text
 
 from medmost.features.stages.schemas import ApproveStage, SetStage, ShowGates, ShowStages
 from medmost.terminal.execute import ask
-from medmost.terminal.formatting import at, display_name, stage, table, translations
+from medmost.terminal.formatting import at, display_name, stage, table, translate
 from medmost.terminal.options import Config, Json, KindArgument
 from medmost.terminal.output import lang, localized, out, print_localized
 
@@ -142,10 +142,11 @@ def _print_forecast(gate: dict[str, Any]) -> None:
 
 def print_stages(result: dict[str, Any]) -> None:
     """Print each kind with its stage, any safety stop or pause, and the stage that awaits approval."""
-    labels = translations()
-    rows = table(labels["kind"], labels["stage"], labels["state"], labels["what_proposed"])
+    rows = table(
+        translate("Data type"), translate("Stage"), translate("State"), translate("awaiting approval")
+    )
     for kind, row in result.items():
-        blocker = row["brake"] or (labels["paused"] if row["paused"] else "")
+        blocker = row["brake"] or (translate("paused") if row["paused"] else "")
         proposed = (row["proposal"] or {}).get("stage")
         rows.add_row(
             f"{display_name(kind)} ({kind})",

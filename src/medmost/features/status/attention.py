@@ -8,9 +8,10 @@ from typing import Any, Final
 import msgspec
 
 from medmost.auth.roles import Right, SignedInUser
+from medmost.features.status.choices import APPROVAL_LABELS, GRAVITY_LABELS, PROBLEM_LABELS
+from medmost.i18n.choices import ADVICE_LABELS
 from medmost.i18n.formatting import pause_note, short_time
 from medmost.i18n.names import Lang, Titles, kind_name, parse, system_name
-from medmost.i18n.texts import TEXTS
 from medmost.logging import mask
 from medmost.operations.base import Attention
 
@@ -103,6 +104,7 @@ class Concern(msgspec.Struct, frozen=True, kw_only=True):
 
     what: str
     gravity: str
+    gravity_label: str
     label: str
     code: str
     count: int
@@ -194,9 +196,8 @@ def _items_from_status(status: Mapping[str, Any]) -> list[Attention]:
 def _build_concern(
     what: str, code: str, note: str, items: Sequence[Attention], lang: Lang, titles: Titles
 ) -> Concern:
-    labels = TEXTS[lang]
-    category = what if f"what_{what}" in labels else "other"
-    page = PAGES.get(category, "")
+    category = what if what in PROBLEM_LABELS[lang] else "other"
+    page, gravity = PAGES.get(category, ""), SEVERITY.get(category, SERIOUS)
     counts: dict[tuple[str, str], int] = {}
     for part in (_build_part(item, category, page, lang, titles) for item in items):
         counts[part.name, part.page] = counts.get((part.name, part.page), 0) + part.count
@@ -204,22 +205,23 @@ def _build_concern(
     times = [time for item in items if (time := parse(item.get("since")))]
     return Concern(
         what=category,
-        gravity=SEVERITY.get(category, SERIOUS),
-        label=labels[f"what_{category}"],
+        gravity=gravity,
+        gravity_label=GRAVITY_LABELS[lang][gravity],
+        label=PROBLEM_LABELS[lang][category],
         code=mask(code),
         count=sum(item.get("count", 1) for item in items),
         parts=parts[:MAX_LISTED_PARTS],
         more=len(parts[MAX_LISTED_PARTS:]),
         note=note,
         since=short_time(min(times), lang) if times else "",
-        advice=labels[f"do_{category}"],
+        advice=ADVICE_LABELS[lang][category],
         page=page,
     )
 
 
 def _build_part(item: Attention, what: str, page: str, lang: Lang, titles: Titles) -> Part:
     if item_page := item.get("page"):
-        return Part(TEXTS[lang][f"menu_{item_page.strip('/')}"], item.get("count", 1), item_page)
+        return Part(APPROVAL_LABELS[lang][item_page], item.get("count", 1), item_page)
     kind = item.get("kind", "")
     names = (
         system_name(item.get("system", ""), lang),

@@ -6,7 +6,9 @@ from typing import Any, Final
 
 from rich.text import Text
 
-from medmost.terminal.formatting import at, display_name, format_counts, stage, table, translations
+from medmost.features.status.choices import DELIVERY_COUNT_LABELS, PROBLEM_LABELS
+from medmost.i18n.choices import EVENT_LABELS
+from medmost.terminal.formatting import at, display_name, format_counts, stage, table, translate
 from medmost.terminal.output import lang, localized, out, print_localized
 
 REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
@@ -20,10 +22,9 @@ DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")
 
 def print_status(result: dict[str, Any]) -> None:
     """Print the state of both systems, each kind and the deliveries, and anything that blocks them."""
-    labels = translations()
     for name, system in result["systems"].items():
         reachable = system["reachable"]
-        reachability = labels["reachable"] if reachable else labels["unreachable"]
+        reachability = translate("Connected") if reachable else translate("Unreachable")
         out.print(
             Text.assemble(("●", "green" if reachable else "red"), f" {display_name(name)}: {reachability}")
         )
@@ -31,7 +32,13 @@ def print_status(result: dict[str, Any]) -> None:
             print_localized(
                 system["warning"], system.get("warning_en") or system["warning"], style="bold red"
             )
-    rows = table(labels["kind"], labels["stage"], labels["level"], labels["behind"], labels["held"])
+    rows = table(
+        translate("Data type"),
+        translate("Stage"),
+        translate("In sync"),
+        translate("Queued"),
+        translate("Needs review"),
+    )
     for kind, counts in result["kinds"].items():
         exchanged = counts["pairs"] - sum(counts[state] for state in EXCLUDED_STATES)
         rows.add_row(
@@ -39,11 +46,13 @@ def print_status(result: dict[str, Any]) -> None:
             stage(counts["stage"]),
             localized(f"{counts['level']} из {exchanged}", f"{counts['level']} of {exchanged}"),
             str(counts["behind"]),
-            format_counts({name: counts[name] for name in REVIEW_STATES}, "what_"),
+            format_counts({name: counts[name] for name in REVIEW_STATES}, PROBLEM_LABELS),
         )
     out.print(rows)
-    waiting = format_counts({name: result["deliveries"].get(name, 0) for name in DELIVERIES})
-    out.print(f"{labels['deliveries']}: {waiting or localized('всё доставлено', 'all delivered')}")
+    waiting = format_counts(
+        {name: result["deliveries"].get(name, 0) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
+    )
+    out.print(f"{translate('Delivery queue')}: {waiting or localized('всё доставлено', 'all delivered')}")
     _print_blockers(result)
 
 
@@ -89,7 +98,6 @@ def print_shift(report: dict[str, Any]) -> None:
     """Print the shift report, using the same labels as the console."""
     from medmost.i18n.journal_entries import act_name
 
-    labels = translations()
     incidents = table(
         localized("событие", "event"),
         localized("где", "where"),
@@ -100,15 +108,17 @@ def print_shift(report: dict[str, Any]) -> None:
         system = display_name(incident["system"]) if incident["system"] else ""
         scope = " · ".join(filter(None, (system, incident["kind_title"].get(lang(), ""))))
         times = f" × {incident['count']}" if incident["count"] > 1 else ""
-        until = labels["lasts"] if incident["until"] is None else at(incident["until"])
-        incidents.add_row(labels[f"event_{incident['event']}"] + times, scope, at(incident["since"]), until)
-    out.print(incidents if report["troubles"] else labels["no_shift_troubles"])
+        until = translate("ongoing") if incident["until"] is None else at(incident["until"])
+        incidents.add_row(
+            EVENT_LABELS[lang()][incident["event"]] + times, scope, at(incident["since"]), until
+        )
+    out.print(incidents if report["troubles"] else translate("No incidents in this period."))
     actions = table(
-        labels["act"],
-        labels["times"],
+        translate("Action"),
+        translate("Count"),
         localized("кто", "who"),
         localized("последний раз", "most recent"),
     )
     for row in report["acts"]:
         actions.add_row(act_name(row, lang()), str(row["count"]), row["actor"], at(row["last"]))
-    out.print(actions if report["acts"] else labels["no_shift_acts"])
+    out.print(actions if report["acts"] else translate("No operator actions in this period."))

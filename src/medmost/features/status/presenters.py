@@ -14,9 +14,16 @@ import msgspec
 
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.status.attention import Concern, concerns
+from medmost.features.status.choices import (
+    BREAKER_LABELS,
+    DELIVERY_COUNT_LABELS,
+    HEALTH_LABELS,
+    PROBLEM_LABELS,
+)
+from medmost.i18n.choices import stage_name
 from medmost.i18n.formatting import format_number, lasting
+from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, parse, system_name
-from medmost.i18n.texts import TEXTS, stage_name
 from medmost.logging import mask
 from medmost.operations.base import Attention
 
@@ -44,6 +51,7 @@ class Figure(msgspec.Struct, frozen=True):
     """A headline figure. `tone` is `bad`, `busy` or empty."""
 
     name: str
+    label: str
     value: str
     note: str
     tone: str = ""
@@ -84,6 +92,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
 
     # One of all_paused, unhealthy, partly_paused, questions (running, but an operator is needed) and healthy.
     health: str
+    health_label: str
     figures: list[Figure]
     updated: str
     systems: list[SystemView]
@@ -103,14 +112,15 @@ def build_overview(
     titles: Titles = MappingProxyType({}),
 ) -> View:
     """Build the overview from a status, the items that need attention and the readiness failures."""
-    labels = TEXTS[lang]
     systems = status.get("systems", {})
     order = [side for side in ("gosuslugi", "emias") if side in systems]
     deliveries = status.get("deliveries", {})
     running = bool(status.get("healthy")) and not reasons
     current_concerns = concerns(status, attention, lang, titles)
+    health = _overall_health(status, running, bool(current_concerns))
     return View(
-        health=_overall_health(status, running, bool(current_concerns)),
+        health=health,
+        health_label=HEALTH_LABELS[lang][health],
         figures=_figures(status, lang),
         updated=f"{now.astimezone(MOSCOW):%H:%M:%S}",
         systems=[_system_view(side, systems[side], now, lang) for side in order],
@@ -118,7 +128,9 @@ def build_overview(
             _kind_view(name, kind_status, lang, titles)
             for name, kind_status in status.get("kinds", {}).items()
         ],
-        deliveries=[(name, labels[name], int(deliveries.get(name, 0))) for name in DELIVERIES],
+        deliveries=[
+            (name, DELIVERY_COUNT_LABELS[lang][name], int(deliveries.get(name, 0))) for name in DELIVERIES
+        ],
         decided=format_number(status.get("decided_conflicts", 0), lang),
         concerns=current_concerns,
         # An outage is already listed in `concerns`.
@@ -128,13 +140,13 @@ def build_overview(
 
 def _figures(status: Mapping[str, Any], lang: Lang) -> list[Figure]:
     """Return the headline figures: records in sync, the backlog, its age and the records that need review."""
-    labels, deliveries = TEXTS[lang], status.get("deliveries", {})
+    deliveries = status.get("deliveries", {})
 
     def total(*names: str) -> int:
         return sum(int(kind.get(name, 0)) for kind in status.get("kinds", {}).values() for name in names)
 
-    def note(key: str, **counts: int) -> str:
-        return labels[key].format(**{name: format_number(count, lang) for name, count in counts.items()})
+    def note(label: Label, **counts: int) -> str:
+        return label.text(lang).format(**{name: format_number(count, lang) for name, count in counts.items()})
 
     in_sync, exchanged = total("level"), total("pairs") - total(*EXCLUDED_STATES)
     waiting, dead = sum(deliveries.values()), deliveries.get("dead", 0)
@@ -143,25 +155,29 @@ def _figures(status: Mapping[str, Any], lang: Lang) -> list[Figure]:
     return [
         Figure(
             "in_sync",
+            Label("In sync", context="overview").text(lang),
             _percent(in_sync, exchanged, lang),
-            note("figure_in_sync_note", count=in_sync, total=exchanged),
+            note(Label("{count} of {total} records"), count=in_sync, total=exchanged),
         ),
         Figure(
             "waiting",
+            Label("Waiting", context="overview").text(lang),
             format_number(waiting, lang),
-            note("figure_waiting_note", count=dead),
+            note(Label("of which failed: {count}"), count=dead),
             "bad" if dead else "",
         ),
         Figure(
             "oldest",
+            Label("Oldest waiting").text(lang),
             "–" if oldest is None else duration(oldest, lang),
-            labels["figure_oldest_note" if waiting else "figure_oldest_none"],
+            (Label("since the change was detected") if waiting else Label("the queue is empty")).text(lang),
             "busy" if (oldest or 0) > SLOW_DELIVERY_SECONDS else "",
         ),
         Figure(
             "review",
+            Label("Needs review", context="overview").text(lang),
             format_number(review, lang),
-            note("figure_review_note", count=conflicts),
+            note(Label("of which conflicts: {count}"), count=conflicts),
             "busy" if review else "",
         ),
     ]
@@ -190,31 +206,38 @@ def _overall_health(status: Mapping[str, Any], running: bool, has_concerns: bool
 
 
 def _system_view(side: str, status: Mapping[str, Any], now: datetime, lang: Lang) -> SystemView:
-    labels = TEXTS[lang]
     breaker, token, days = (
         status.get("breaker", "closed"),
         status.get("token_seconds"),
         status.get("certificate_days"),
     )
     last_ok = parse(status.get("last_ok"))
-    ago = f"{duration((now - last_ok).total_seconds(), lang)} {labels['ago']}" if last_ok else labels["never"]
+    ago = Label("none yet").text(lang)
+    if last_ok:
+        ago = f"{duration((now - last_ok).total_seconds(), lang)} {Label('ago').text(lang)}"
     facts = [
-        (labels["last_ok"], ago, not status.get("reachable")),
-        (labels["breaker"], labels.get(f"breaker_{breaker}", breaker), breaker != "closed"),
+        (Label("Last response").text(lang), ago, not status.get("reachable")),
+        (Label("Requests").text(lang), BREAKER_LABELS[lang].get(breaker, breaker), breaker != "closed"),
         (
-            labels["token"],
-            labels["no_token"] if token is None else duration(token, lang),
+            Label("Token").text(lang),
+            Label("none", context="token").text(lang) if token is None else duration(token, lang),
             token is None or token < TOKEN_WARNING_SECONDS,
         ),
-        (labels["calls"], format_number(status.get("calls_per_minute") or 0, lang), False),
+        (
+            Label("Requests per minute").text(lang),
+            format_number(status.get("calls_per_minute") or 0, lang),
+            False,
+        ),
     ]
     facts += _maintenance_and_retry_facts(status, lang)
     if days is not None:
         remaining = duration(days * 86400, lang)
-        facts.append((labels["certificate"], remaining, days < CERTIFICATE_WARNING_DAYS))
+        facts.append((Label("Certificate").text(lang), remaining, days < CERTIFICATE_WARNING_DAYS))
     warning = status.get("warning_en" if lang == "en" else "warning")
     if not warning and status.get("signer") == "ecdsa":
-        warning = labels["ecdsa"]
+        warning = Label(
+            "ECDSA signature instead of GOST: for the simulator only, the real Gosuslugi will not accept it."
+        ).text(lang)
     name = system_name(side, lang)
     return SystemView(
         side=side,
@@ -228,21 +251,25 @@ def _system_view(side: str, status: Mapping[str, Any], now: datetime, lang: Lang
 
 def _maintenance_and_retry_facts(status: Mapping[str, Any], lang: Lang) -> list[tuple[str, str, bool]]:
     """Return the rows for a maintenance window and for retries, if there are any."""
-    labels = TEXTS[lang]
-    facts = [(labels["maintenance"], labels["maintenance_on"], False)] if status.get("maintenance") else []
-    for key, label in (("retries_per_minute", "retries"), ("retries_held_back", "retries_held")):
+    facts = []
+    if status.get("maintenance"):
+        note = Label("in progress, sending is deferred").text(lang)
+        facts.append((Label("Maintenance").text(lang), note, False))
+    for key, label in (
+        ("retries_per_minute", Label("Retries per minute")),
+        ("retries_held_back", Label("Retries deferred")),
+    ):
         if count := status.get(key):
-            facts.append((labels[label], format_number(count, lang), key == "retries_held_back"))
+            facts.append((label.text(lang), format_number(count, lang), key == "retries_held_back"))
     return facts
 
 
 def _kind_view(name: str, status: Mapping[str, Any], lang: Lang, titles: Titles) -> KindView:
-    labels = TEXTS[lang]
     pairs, in_sync = int(status.get("pairs", 0)), int(status.get("level", 0))
     excluded = sum(int(status.get(state, 0)) for state in EXCLUDED_STATES)
     exchanged = pairs - excluded  # foreign records and records without consent are not synchronized
     held = [
-        (state, labels[f"what_{state}"], int(status.get(state, 0)))
+        (state, PROBLEM_LABELS[lang][state], int(status.get(state, 0)))
         for state in REVIEW_STATES
         if status.get(state)
     ]

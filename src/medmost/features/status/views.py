@@ -16,10 +16,10 @@ from litestar.response.sse import ServerSentEventMessage
 from medmost.auth.roles import AUTO_REFRESH, STATE, Right, SignedInUser
 from medmost.features.common.views import fingerprint_of
 from medmost.features.status.attention import filter_for_user
+from medmost.features.status.choices import HEALTH_LABELS
 from medmost.features.status.presenters import View, build_overview
 from medmost.features.status.schemas import ShowCounts, ShowShift
 from medmost.i18n.names import Lang
-from medmost.i18n.texts import TEXTS
 from medmost.web.banners import Banner, banners
 from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.params import Ports
@@ -137,7 +137,7 @@ async def counts(request: WebRequest, ports: Ports) -> dict[str, Any]:
     current = await _banners(ports, lang, me)
     exchange = {
         "tone": tone,
-        "word": current[0].title if current else TEXTS[lang][health] if tone else "",
+        "word": current[0].title if current else HEALTH_LABELS[lang][health] if tone else "",
         "banners": render_template("banners.html", lang, me=me, banners=current).strip(),
     }
     by_page = {f"/{name}": by_list.get(name, 0) for name in COUNTED_PAGES}

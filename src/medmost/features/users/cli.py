@@ -9,10 +9,11 @@ import typer
 
 from medmost.auth.roles import Role
 from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, ListUsers, SetPassword, SetRole
+from medmost.i18n.choices import ROLE_LABELS
 from medmost.terminal.execute import act, ask
-from medmost.terminal.formatting import at, table, translations
+from medmost.terminal.formatting import at, table
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import err, localized, out, print_localized
+from medmost.terminal.output import err, lang, localized, out, print_localized
 
 app = typer.Typer()
 
@@ -109,7 +110,6 @@ def print_users(rows: list[dict[str, Any]]) -> None:
         ru = "Пользователей нет: medmost user add ИМЯ --role admin"
         print_localized(ru, "There are no users: medmost user add NAME --role admin")
         return
-    labels = translations()
     users_table = table(
         localized("имя", "name"),
         localized("роль", "role"),
@@ -119,6 +119,6 @@ def print_users(rows: list[dict[str, Any]]) -> None:
     )
     for user in rows:
         status = localized("заблокирован", "disabled") if user["disabled"] else ""
-        role = f"{labels.get('role_' + user['role'], user['role'])} ({user['role']})"
+        role = f"{ROLE_LABELS[lang()].get(user['role'], user['role'])} ({user['role']})"
         users_table.add_row(user["name"], role, at(user["since"]), user["by"], status)
     out.print(users_table)

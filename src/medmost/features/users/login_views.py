@@ -14,6 +14,7 @@ from medmost.auth.oidc import ATTEMPT_TTL_SECONDS, Provider
 from medmost.auth.roles import OPEN, OWN, SignedInUser
 from medmost.auth.sessions import MAX_SESSION_SECONDS
 from medmost.domain.errors import Fatal, MedmostError, Refused
+from medmost.i18n.labels import Label
 from medmost.web.guards import (
     WebRequest,
     client_address,
@@ -26,6 +27,7 @@ from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import page, render_screen
 
+_WRONG_CREDENTIALS: Final = Label("Incorrect name or password.")
 _CLEAR_SITE_DATA: Final = {"clear-site-data": '"cache", "storage"'}
 """A header that makes the browser clear its cached pages and storage."""
 OPENID: Final = "medmost_openid"
@@ -73,7 +75,7 @@ async def sign_in(request: WebRequest, ports: Ports) -> Response[str] | Redirect
         str(form.get("name", "")).strip().lower(),
         safe_redirect_target(str(form.get("next", "/"))),
     )
-    error_message, status = "sign_in_wrong", 401
+    error_message, status = _WRONG_CREDENTIALS.text(page_language(request)), 401
     try:
         password, second_factor_code = str(form.get("password", "")), str(form.get("code", ""))
         token = await ports.gate.sign_in(name, password, client_address(request), second_factor_code)
@@ -142,7 +144,7 @@ async def again(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
         "again.html",
         status_code=400,
         next=next_url,
-        trouble="sign_in_wrong",
+        trouble=_WRONG_CREDENTIALS.text(page_language(request)),
         provider=ports.provider is not None,
     )
 

@@ -12,7 +12,7 @@ from medmost.features.runs.audit.schemas import Scope
 from medmost.features.runs.schemas import AuditNow, Migrate, ShowPeriod
 from medmost.features.status.cli import print_synced
 from medmost.terminal.execute import ask
-from medmost.terminal.formatting import at, display_name, table, translations
+from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import lang, localized, out, print_localized
 
@@ -125,13 +125,13 @@ def print_plan(result: dict[str, Any]) -> None:
 
 def print_period(result: dict[str, Any]) -> None:
     """Print the audit statistics of the current and the previous period side by side."""
-    texts, current, previous = translations(), result["present"], result["former"]
+    current, previous = result["present"], result["former"]
     rows = table("", localized("текущий период", "current period"), localized("предыдущий", "previous"))
     labels = {
         "audits": localized("сверок", "audits"),
-        "objects": texts["pairs"],
-        "found": texts["findings"],
-        "repaired": texts["sum_repaired"],
+        "objects": translate("Records", context="count"),
+        "found": translate("Findings"),
+        "repaired": translate("repaired"),
     }
     for name, label in labels.items():
         rows.add_row(label, str(current[name]), str(previous[name]))
@@ -142,19 +142,24 @@ def print_period(result: dict[str, Any]) -> None:
 
 def print_audit(result: dict[str, Any]) -> None:
     """Print the counts for each kind and the newly found differences."""
-    labels = translations()
     known_label = localized("известные расхождения", "known differences")
-    totals = table(labels["kind"], labels["pairs"], labels["level"], known_label, localized("новые", "new"))
+    totals = table(
+        translate("Data type"),
+        translate("Records", context="count"),
+        translate("In sync"),
+        known_label,
+        localized("новые", "new"),
+    )
     for row in result["totals"]:
         known = row["objects"] - row["level"] - row["findings"]
         totals.add_row(row["title"], str(row["objects"]), str(row["level"]), str(known), str(row["findings"]))
     out.print(totals)
     if result["lines"]:
         findings = table(
-            labels["kind"],
+            translate("Data type"),
             localized("расхождение", "difference"),
-            labels["record"],
-            labels["detail_fields"],
+            translate("Record"),
+            translate("fields"),
             localized("исправление", "repair"),
         )
         for kind, what, key, fields, _, _, repair in result["lines"]:

@@ -1,0 +1,36 @@
+"""Labels for the deliveries and errors of a record."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.i18n.labels import Choices, Label
+
+DELIVERY_STATE_LABELS: Final = Choices(
+    {
+        "awaiting_answer": Label("awaiting the system's response"),
+        "dead": Label("not delivered in 72 hours"),
+        "due": Label("to be sent"),
+        "in_flight": Label("sending"),
+        "waiting": Label("delayed"),
+    }
+)
+
+SENT_BY_LABELS: Final = Choices(
+    {
+        "exchange": Label("through the exchange API"),
+        "nobody": Label("not sent by medmost"),
+        "smev3": Label("as an event through СМЭВ 3"),
+    }
+)
+"""The channel through which the status of a request was sent."""
+
+CLINIC_REASON_LABELS: Final = Choices(
+    {
+        "format": Label("the value has an invalid format"),
+        "missing": Label("a required value is missing"),
+        "range": Label("the value is out of range"),
+        "unknown_code": Label('the dictionary has no such code: "{code}"'),
+    }
+)
+"""The reasons for an invalid value, as they appear in a message to the clinic."""

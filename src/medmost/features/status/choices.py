@@ -1,0 +1,77 @@
+"""Labels for the overview page and the `status` command."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.i18n.labels import Choices, Label
+
+HEALTH_LABELS: Final = Choices(
+    {
+        "healthy": Label("All systems operational"),
+        "questions": Label("Running, action needed"),
+        "partly_paused": Label("Partly paused"),
+        "all_paused": Label("Everything is paused"),
+        "unhealthy": Label("Synchronization is disrupted"),
+    }
+)
+
+PROBLEM_LABELS: Final = Choices(
+    {
+        "ambiguous": Label("possible duplicate"),
+        "approval": Label("awaiting your approval"),
+        "brake": Label("safety stop"),
+        "certificate": Label("certificate expires"),
+        "conflict": Label("conflict"),
+        "consent": Label("consents do not name every recipient"),
+        "dead": Label("failed delivery"),
+        "drift": Label("field held"),
+        "duplicate": Label("possible duplicate"),
+        "insurance": Label("a policy differs from ФЕРЗЛ"),
+        "invalid": Label("invalid data"),
+        "link": Label("a link is suspended"),
+        "other": Label("needs review"),
+        "outage": Label("unreachable"),
+        "paused": Label("paused"),
+        "proposed": Label("awaiting approval"),
+        "quarantined": Label("quarantined"),
+        "refused": Label("rejected by the system", context="problem"),
+        "report": Label("citizens' reports await a reply"),
+        "stale": Label("out of date"),
+    }
+)
+
+GRAVITY_LABELS: Final = Choices(
+    {
+        "critical": Label("urgent"),
+        "minor": Label("can wait"),
+        "serious": Label("important"),
+    }
+)
+
+APPROVAL_LABELS: Final = Choices(
+    {
+        "/bulk": Label("Bulk actions"),
+        "/stages": Label("Rollout stages"),
+        "/mappings": Label("Field mappings"),
+    }
+)
+"""The pages on which proposals are approved."""
+
+DELIVERY_COUNT_LABELS: Final = Choices(
+    {
+        "due": Label("to be sent", context="number of deliveries"),
+        "in_flight": Label("sending", context="number of deliveries"),
+        "waiting": Label("delayed", context="number of deliveries"),
+        "awaiting_answer": Label("awaiting response"),
+        "dead": Label("failed", context="number of deliveries"),
+    }
+)
+
+BREAKER_LABELS: Final = Choices(
+    {
+        "closed": Label("normal"),
+        "half-open": Label("one trial request"),
+        "open": Label("stopped", context="circuit breaker"),
+    }
+)

@@ -1,0 +1,223 @@
+"""Labels for the states, roles and other codes that several features display."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.i18n.labels import Choices, Label
+from medmost.i18n.names import Lang
+
+PAIR_STATE_LABELS: Final = Choices(
+    {
+        "level": Label("in sync"),
+        "behind": Label("queued"),
+        "conflict": Label("conflict"),
+        "invalid": Label("invalid data"),
+        "ambiguous": Label("possible duplicate"),
+        "quarantined": Label("quarantined"),
+        "refused": Label("rejected by the system"),
+        "foreign": Label("not in the source system"),
+        "no_consent": Label("no consent"),
+        "closed": Label("closed"),
+        "insurance": Label("ФЕРЗЛ differs"),
+    }
+)
+"""The states of a pair, and the `insurance` filter of the review list."""
+
+CONFLICT_STATE_LABELS: Final = Choices(
+    {
+        "open": Label("open"),
+        "resolved": Label("resolved manually"),
+        "decided": Label("resolved automatically"),
+        "void": Label("no longer applies"),
+    }
+)
+
+HOLD_LABELS: Final = Choices(
+    {
+        "disputed": Label(
+            "the citizen reported that this is not their record: decide under “Citizen reports”"
+        ),
+        "duplicate": Label("two records with the same key"),
+        "identity": Label("it is not clear whose policy this is"),
+        "link_suspended": Label("the patient's link is suspended and awaits a review"),
+        "new_policy": Label("this may be a linked patient's new policy: confirm whose it is"),
+        "quarantined": Label("another patient's data returned"),
+        "reassigned": Label("the record belonged to another patient and is being removed"),
+        "surplus": Label("a system returns one record twice"),
+    }
+)
+"""The reasons why a record is held for review."""
+
+PRESENCE_LABELS: Final = Choices(
+    {
+        "gone": Label("deleted"),
+        "here": Label("present"),
+        "never": Label("never created"),
+    }
+)
+"""Whether a record exists in one system."""
+
+OPERATION_LABELS: Final = Choices(
+    {
+        "create": Label("create"),
+        "delete": Label("delete"),
+        "put": Label("change"),
+    }
+)
+
+EDIT_LABELS: Final = Choices(
+    {
+        "field": Label("changed"),
+        "record": Label("record changed"),
+        "gone": Label("record deleted"),
+    }
+)
+"""The last change to a record in one system."""
+
+CHOSEN_SIDE_LABELS: Final = Choices(
+    {"gosuslugi": Label("Keep the value of Gosuslugi"), "emias": Label("Keep the value of EMIAS")}
+)
+"""The actions that resolve a conflict in favor of one system."""
+
+RESOLUTION_LABELS: Final = Choices(
+    {
+        "emias": Label("the EMIAS value was kept"),
+        "gosuslugi": Label("the Gosuslugi value was kept"),
+        "leave": Label("both values were left unchanged"),
+        "value": Label("a new value was entered"),
+    }
+)
+"""How a conflict was resolved."""
+
+VERDICT_LABELS: Final = Choices(
+    {
+        "asked": Label("awaiting review"),
+        "equal": Label("right"),
+        "undecided": Label("awaiting review"),
+    }
+)
+"""The double-entry verdicts that do not name a system."""
+
+INSURANCE_LABELS: Final = Choices(
+    {
+        "agrees": Label("ФЕРЗЛ confirms the policy"),
+        "ended": Label("ФЕРЗЛ says that the policy is not in force"),
+        "in_force": Label("ФЕРЗЛ says that the policy is in force"),
+        "nobody": Label("policy not found in ФЕРЗЛ"),
+        "other_clinic": Label("ФЕРЗЛ says that the person is attached to another clinic"),
+        "other_policy": Label("ФЕРЗЛ says that another policy of this person is in force"),
+        "unclear": Label("the ФЕРЗЛ response is inconsistent"),
+        "unknown_status": Label("ФЕРЗЛ reports an unknown policy status"),
+    }
+)
+"""The findings of a policy check."""
+
+ROLE_LABELS: Final = Choices(
+    {
+        "admin": Label("administrator"),
+        "auditor": Label("auditor"),
+        "clerk": Label("clerk"),
+        "doctor": Label("doctor"),
+        "link-officer": Label("consent officer"),
+        "operator": Label("operator"),
+        "security": Label("security officer"),
+        "senior": Label("shift lead"),
+        "viewer": Label("viewer"),
+    }
+)
+
+STAGE_LABELS: Final = Choices(
+    {
+        "double-entry": Label("double entry"),
+        "full": Label("full"),
+        "observe": Label("observe"),
+        "roll-out": Label("for {share} % of patients"),
+        "shadow": Label("trial without writing"),
+        "stopped": Label("stopped"),
+    }
+)
+
+EVENT_LABELS: Final = Choices(
+    {
+        "ambiguous": Label("possible duplicate"),
+        "anchor": Label("journal checkpoint not stored externally"),
+        "audit": Label("audit"),
+        "brake": Label("safety stop"),
+        "certificate": Label("certificate"),
+        "checkpoint": Label("daily journal checkpoint"),
+        "dead": Label("not delivered in 72 hours", context="event"),
+        "disk": Label("disk space"),
+        "disputed": Label("a citizen reported another person's record"),
+        "drift": Label("format change"),
+        "insurance": Label("a policy differs from ФЕРЗЛ"),
+        "link": Label("a link needs review"),
+        "outage": Label("system not responding"),
+        "page": Label("invalid responses"),
+        "patient": Label("another patient's record"),
+        "quarantined": Label("another patient's data returned"),
+        "reading": Label("unusually many records opened"),
+        "reassigned": Label("record reassigned to another patient"),
+        "refused": Label("rejections"),
+        "registry": Label("РЭМД is not accepting documents"),
+        "secret": Label("a key or password expires soon"),
+        "stale": Label("data out of date"),
+        "still": Label("a run has stalled"),
+        "token": Label("access denied"),
+        "unreachable": Label("system not responding"),
+    }
+)
+"""The events and groups of events that cause notifications."""
+
+ADVICE_LABELS: Final = Choices(
+    {
+        "ambiguous": Label("Two records have the same key, or the owner is unclear. Remove the extra one."),
+        "approval": Label("Review the proposal and approve it."),
+        "brake": Label("This data type is not synchronized until an operator reviews the stop."),
+        "certificate": Label("Order and register a new one in time."),
+        "conflict": Label("Choose the correct value."),
+        "consent": Label(
+            "Ask the citizens to renew their consent, or disable the channel. medmost check lists the "
+            "recipients."
+        ),
+        "dead": Label("Not delivered within 72 hours. Retry or discard the delivery."),
+        "drift": Label("The format of a field has changed. Check the mapping."),
+        "duplicate": Label("Two records have the same key. Remove one."),
+        "insurance": Label(
+            "Ask the policyholder which policy is in force and correct the record in EMIAS. "
+            "Synchronization continues."
+        ),
+        "invalid": Label("Fix the record in its system. The new version is read automatically."),
+        "link": Label(
+            "Check the reason in the list of links, then resume the link, revoke it or obtain a new consent."
+        ),
+        "other": Label("Look up the error code to find the cause."),
+        "outage": Label("Changes are queued and will be sent when the system responds."),
+        "paused": Label("An operator paused sending. Changes are queued."),
+        "proposed": Label("Another user must approve it."),
+        "quarantined": Label(
+            "The system returned another patient's data. Nothing is sent until you review it."
+        ),
+        "refused": Label(
+            "The system rejected the record. See its response for the reason and fix the record."
+        ),
+        "report": Label("Check the record with the clinic and reply to the citizen."),
+        "stale": Label("This data has not been updated recently. Check the polling schedule and limits."),
+    }
+)
+"""The recommended action for each type of problem."""
+
+LOOKALIKE_LABELS: Final = Choices(
+    {
+        "hyphen": Label("another hyphen"),
+        "latin": Label("Latin letters"),
+        "space": Label("another space"),
+    }
+)
+"""The differences that `formatting.look_alike` detects."""
+
+
+def stage_name(stage: str, lang: Lang) -> str:
+    """Return the display name of a stage, including its share of patients."""
+    name, _, share = stage.partition(":")
+    return STAGE_LABELS[lang].get(name, stage).format(share=share)

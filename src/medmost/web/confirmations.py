@@ -1,0 +1,57 @@
+"""The confirmations that a page displays after an action. The `said` query parameter selects one."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.i18n.labels import Choices, Label
+
+CONFIRMATION_LABELS: Final = Choices(
+    {
+        "acknowledged": Label("Acknowledged. No one else will be notified."),
+        "alike": Label("Applied to all similar conflicts."),
+        "another": Label("Saved: this is another person, so the link does not apply."),
+        "brake": Label("Synchronization resumed."),
+        "brake_partly": Label("The selected changes are being sent. The rest are still waiting."),
+        "brake_proposed": Label("Nothing has been sent yet. Another user must approve the deletions."),
+        "bulk_done": Label("The bulk action is done."),
+        "bulk_none": Label("Nothing is selected."),
+        "bulk_partly": Label("Partly done. Records that had changed were skipped."),
+        "bulk_undone": Label("Undone in all records."),
+        "bulk_withdrawn": Label("The proposal is withdrawn."),
+        "code_none": Label("Choose what the code means, or type the other system's value."),
+        "document_signed": Label("Signature accepted. The organization's signature is added automatically."),
+        "drift": Label("The format change is closed, and the field is being sent."),
+        "dropped": Label("Delivery discarded."),
+        "followed": Label("The link now also applies to this policy."),
+        "held_again": Label("The cause is still there: the record is held again."),
+        "hurried": Label("Polling started."),
+        "limits": Label("The new limits are in effect."),
+        "link_confirmed": Label("The check was recorded."),
+        "linked": Label("The policy is linked, and its records are being sent."),
+        "mapping": Label("The mapping is approved."),
+        "mapping_rejected": Label("Rejected. The previous mapping remains in effect."),
+        "noticed": Label("The notification settings are saved."),
+        "passkey": Label("The passkey is added."),
+        "passkey_removed": Label("The passkey is removed."),
+        "password": Label("Password changed. Previous sessions have ended."),
+        "paused": Label("Sending is paused."),
+        "proposed": Label("Proposed. Another user must approve it."),
+        "released": Label("Checked. The record is released."),
+        "report_decided": Label("The decision was saved. The citizen will see it on their page."),
+        "resolved": Label("Conflict resolved."),
+        "restored": Label("The previous value is being restored in both systems."),
+        "resumed": Label("Sending resumed."),
+        "retried": Label("Being sent again."),
+        "revoked": Label(
+            "Consent withdrawn. Medical records are no longer sent, and document files are no longer "
+            "provided, even to РЭМД."
+        ),
+        "run_asked": Label("Queued. It will start as soon as synchronization is idle."),
+        "sessions": Label("The other sessions have ended."),
+        "signed": Label("The result is signed off."),
+        "stage": Label("The stage is changed."),
+        "undone": Label("Undone. Nothing was sent."),
+        "user": Label("The user is saved."),
+    }
+)

@@ -15,7 +15,9 @@ from medmost.web.rendering import template_directories
 from support.paths import ROOT
 
 SOURCES = ROOT / "src" / "medmost"
-CATALOGS = sorted(SOURCES.glob("**/locale/*.po"))
+CATALOGS = [
+    SOURCES / "locale/ru/LC_MESSAGES" / f"{name}.po" for name in ("citizen", "help", "notices", "pages")
+]
 TEMPLATES = [path for directory in template_directories() for path in sorted(directory.rglob("*.html"))]
 CYRILLIC = re.compile("[а-яё]", re.IGNORECASE)
 UNTRANSLATED_NAMES = re.compile(r"ЕСИА|РЭМД|СМЭВ|ФЕРЗЛ|«[^»]+»")  # allowed in English text
@@ -31,16 +33,12 @@ def messages(path: Path) -> list[Message]:
 def test_every_text_is_translated(path: Path) -> None:
     entries = messages(path)
     assert len(entries) > 30
-    names = [str(entry.context) for entry in entries]
-    assert names == sorted(set(names)), "entries must be unique and sorted by context"
     for entry in entries:
-        russian, english = str(entry.id), str(entry.string)
-        assert english.strip(), f"{entry.context}: not translated"
-        assert not entry.fuzzy, f"{entry.context}: the translation is marked fuzzy"
-        assert not CYRILLIC.search(UNTRANSLATED_NAMES.sub("", english)) or entry.context == "other_lang", (
-            entry.context
-        )
-        assert sorted(PLACEHOLDERS.findall(russian)) == sorted(PLACEHOLDERS.findall(english)), entry.context
+        english, russian = str(entry.id), str(entry.string)
+        assert russian.strip(), f"not translated: {english}"
+        assert not entry.fuzzy, f"the translation is marked fuzzy: {english}"
+        assert not CYRILLIC.search(UNTRANSLATED_NAMES.sub("", english)), english
+        assert sorted(PLACEHOLDERS.findall(russian)) == sorted(PLACEHOLDERS.findall(english)), english
 
 
 @pytest.mark.parametrize("path", TEMPLATES, ids=lambda path: path.stem)

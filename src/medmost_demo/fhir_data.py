@@ -19,12 +19,12 @@ from medmost.domain.states import PairState
 from medmost.features.links.schemas import ImportLinks
 from medmost.features.pairs import suspended
 from medmost.features.runs.schemas import Migrate, Migrated
+from medmost.i18n.choices import HOLD_LABELS
 from medmost.i18n.field_errors import unfit_reason
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.load import shipped
-from medmost.terminal.formatting import translations
 from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.terminal.progress import show_progress
 from medmost_demo.fhir_clinic import put_all
@@ -127,7 +127,7 @@ class FhirData:
                 elif rows[key].state == PairState.LEVEL:
                     tally.synchronized += 1
                 elif rows[key].pair.id in withheld:
-                    tally.held[translations()[f"hold_{suspended.REASON}"]] += 1
+                    tally.held[HOLD_LABELS[lang()][suspended.REASON]] += 1
                 else:
                     tally.held[_reason(rows[key])] += 1
         return tallies

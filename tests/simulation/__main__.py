@@ -1,15 +1,16 @@
-"""`make simulate`: the whole engine between two simulated systems, for as long as one likes.
+"""Run the engine between two simulated systems (`make simulate`).
 
---seconds N   how long to play, in two processes (60)
---seed N      the first seed; without it the clock gives one, and it is printed
---story       with --seed: plays that one seed and prints everything that happened
-              (--short: the shorter run that test_whole_engine.py plays for the seed)
---day         twenty-four simulated hours after the last change: nothing is written, polls keep their times
---stepped     the other simulation: coroutines stepped by hand, failing histories shrunk
---kills       kills at every step and around every effect (--progress FILE: where to go on;
-              --only flow:fault:seed:place: the story of one)
---documents N N days of signed documents: a register at its worst, medmost killed at random steps
---planted     plants every mistake in turn and says how soon it was noticed (--only TEXT: some of them)
+--seconds N   run new seeds for N seconds in two processes (default: 60)
+--seed N      start at this seed (default: the current time)
+--story       replay the seed and print every event
+--short       with --story, use the shorter plan of test_whole_engine.py
+--day         check that 24 idle hours cause no writes, and report the polling intervals
+--stepped     step coroutines explicitly, and shrink failing scenarios
+--kills       kill medmost at every step, commit and request
+--progress F  with --kills, store progress in file F and resume from it
+--documents N simulate N days of signed documents with registry failures and crashes
+--planted     inject each known bug and report how quickly it is detected
+--only TEXT   with --planted, filter bugs by name; with --kills, replay flow:fault:seed:point
 """
 
 from __future__ import annotations
@@ -25,157 +26,172 @@ from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wai
 from dataclasses import replace
 from pathlib import Path
 
-from simulation.histories import quick_folder
-from simulation.town import Plan, Town, Verdict, campaign, drawn, play, town_for
-from simulation.weather import LISTED
+from simulation.faults import REQUIRED_COVERAGE
+from simulation.runner import (
+    Plan,
+    RunResult,
+    Simulation,
+    campaign_plan,
+    random_plan,
+    run_plan,
+    simulation_class_for,
+)
+from simulation.stepped_scenarios import memory_directory
 
 
-def say(line: str) -> None:
+def report(line: str) -> None:
     sys.stdout.write(line + "\n")
     sys.stdout.flush()
 
 
 def main() -> int:
-    asked = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    asked.add_argument("--seconds", type=float, default=60.0)
-    asked.add_argument("--seed", type=int, default=None)
-    asked.add_argument("--story", action="store_true")
-    asked.add_argument("--short", action="store_true")
-    asked.add_argument("--day", action="store_true")
-    asked.add_argument("--stepped", action="store_true")
-    asked.add_argument("--kills", action="store_true")
-    asked.add_argument("--progress", type=Path, default=Path("kills.jsonl"))
-    asked.add_argument("--documents", type=int, default=0)
-    asked.add_argument("--planted", action="store_true")
-    asked.add_argument("--only", default="")
-    given = asked.parse_args()
-    if os.environ.get("PYTHONHASHSEED") != "0":  # one seed must give one trace in every process
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--seconds", type=float, default=60.0)
+    parser.add_argument("--seed", type=int, default=None)
+    parser.add_argument("--story", action="store_true")
+    parser.add_argument("--short", action="store_true")
+    parser.add_argument("--day", action="store_true")
+    parser.add_argument("--stepped", action="store_true")
+    parser.add_argument("--kills", action="store_true")
+    parser.add_argument("--progress", type=Path, default=Path("kills.jsonl"))
+    parser.add_argument("--documents", type=int, default=0)
+    parser.add_argument("--planted", action="store_true")
+    parser.add_argument("--only", default="")
+    args = parser.parse_args()
+    if os.environ.get("PYTHONHASHSEED") != "0":  # a seed must produce the same trace in every process
         os.environ["PYTHONHASHSEED"] = "0"
-        os.execv(sys.executable, [sys.executable, "-m", "simulation", *sys.argv[1:]])  # noqa: S606  # this very program
-    first = int(time.time()) if given.seed is None else given.seed
-    if given.documents:
+        os.execv(sys.executable, [sys.executable, "-m", "simulation", *sys.argv[1:]])  # noqa: S606  # restarts this program
+    first_seed = int(time.time()) if args.seed is None else args.seed
+    if args.documents:
         from support.documents.scenarios import main as documents
 
-        return documents(first, given.documents, say)
-    if given.story:
-        return _story(drawn(first) if given.short else campaign(first))
-    if given.day:
-        return _day(first)
-    if given.stepped:
+        return documents(first_seed, args.documents, report)
+    if args.event_log:
+        return _replay(random_plan(first_seed) if args.short else campaign_plan(first_seed))
+    if args.day:
+        return _run_idle_day(first_seed)
+    if args.stepped:
         from simulation.stepped import main as stepped
 
-        return stepped(first, given.seconds)
-    if given.kills:
-        from simulation.kills import again
+        return stepped(first_seed, args.seconds)
+    if args.kills:
         from simulation.kills import main as kills
+        from simulation.kills import replay_kill
 
-        if given.only:
-            return again(given.only, say)
-        return kills(given.progress, given.seconds if given.seconds != 60.0 else 3600.0, say)
-    return _planted(first, given.only) if given.planted else _campaign(first, given.seconds)
-
-
-def _one(seed: int) -> Verdict:
-    gc.set_threshold(100_000, 50, 1000)  # a run keeps nearly all it makes until its end
-    with quick_folder() as folder:
-        return play(campaign(seed), Path(folder))
+        if args.only:
+            return replay_kill(args.only, report)
+        return kills(args.progress, args.seconds if args.seconds != 60.0 else 3600.0, report)
+    return _run_planted(first_seed, args.only) if args.planted else _run_campaign(first_seed, args.seconds)
 
 
-def _campaign(first: int, seconds: float) -> int:
-    """Two processes, seed after seed; everything that went wrong is told with its seed."""
-    end, seed, verdicts, failing = time.monotonic() + seconds, first, 0, []
+def _run_seed(seed: int) -> RunResult:
+    gc.set_threshold(100_000, 50, 1000)  # most objects are needed until the run ends
+    with memory_directory() as directory:
+        return run_plan(campaign_plan(seed), Path(directory))
+
+
+def _run_campaign(first_seed: int, seconds: float) -> int:
+    """Run consecutive seeds in two processes, and print each violation with its seed."""
+    deadline, seed, run_count, failing = time.monotonic() + seconds, first_seed, 0, []
     synced: Counter[str] = Counter()
     faults: Counter[str] = Counter()
-    cells: Counter[tuple[str, str]] = Counter()
-    years = 0.0
+    coverage: Counter[tuple[str, str]] = Counter()
+    simulated_seconds = 0.0
     with ProcessPoolExecutor(2) as pool:
-        running: set[Future[Verdict]] = set()
+        running: set[Future[RunResult]] = set()
         while True:
-            while len(running) < 3 and time.monotonic() < end:
-                running.add(pool.submit(_one, seed))
+            while len(running) < 3 and time.monotonic() < deadline:
+                running.add(pool.submit(_run_seed, seed))
                 seed += 1
             if not running:
                 break
             done, running = wait(running, return_when=FIRST_COMPLETED)
             for future in done:
-                verdict = future.result()
-                verdicts += 1
-                synced += verdict.synced
-                faults += verdict.faults
-                cells += verdict.cells
-                years += verdict.seconds
-                if verdict.problems:
-                    failing.append(verdict.plan.seed)
-                    say(f"seed {verdict.plan.seed}: {'; '.join(verdict.problems[:3])}")
-    say(table(faults, cells))
-    empty = [
+                result = future.result()
+                run_count += 1
+                synced += result.synced
+                faults += result.faults
+                coverage += result.coverage
+                simulated_seconds += result.seconds
+                if result.problems:
+                    failing.append(result.plan.seed)
+                    report(f"seed {result.plan.seed}: {'; '.join(result.problems[:3])}")
+    report(format_coverage(faults, coverage))
+    missing = [
         f"{fault} × {state}"
-        for fault, states in LISTED.items()
+        for fault, states in REQUIRED_COVERAGE.items()
         for state in states
-        if not cells[fault, state]
+        if not coverage[fault, state]
     ]
-    say(f"empty cells among those listed: {len(empty)}{': ' + ', '.join(empty) if empty else ''}")
-    say(
-        f"runs {verdicts} (seeds {first}…{seed - 1}), simulated days {years / 86400:.1f}, "
-        f"changes synchronised {synced.total()} "
+    report(
+        f"required fault and state combinations not reached: {len(missing)}"
+        f"{': ' + ', '.join(missing) if missing else ''}"
+    )
+    report(
+        f"runs {run_count} (seeds {first_seed}…{seed - 1}), simulated days {simulated_seconds / 86400:.1f}, "
+        f"changes synchronized {synced.total()} "
         f"({', '.join(f'{name} {n}' for name, n in synced.most_common())}), "
         f"faults {faults.total()}, runs with violations {len(failing)} {failing or ''}"
     )
     return 1 if failing else 0
 
 
-def table(faults: Counter[str], cells: Counter[tuple[str, str]]) -> str:
-    """How often each fault struck, and in which states of the records that it struck."""
-    states = sorted({state for _, state in cells})
+def format_coverage(faults: Counter[str], coverage: Counter[tuple[str, str]]) -> str:
+    """Format a table of fault counts by the state of the affected records."""
+    states = sorted({state for _, state in coverage})
     lines = [f"{'fault':<26}{'times':>8}" + "".join(f"{state[:11]:>12}" for state in states)]
     for fault, times in sorted(faults.items()):
         lines.append(
-            f"{fault:<26}{times:>8}" + "".join(f"{cells[fault, state] or '·':>12}" for state in states)
+            f"{fault:<26}{times:>8}" + "".join(f"{coverage[fault, state] or '·':>12}" for state in states)
         )
     return "\n".join(lines)
 
 
-def _story(plan: Plan) -> int:
-    with quick_folder() as folder:
-        town = town_for(plan)(plan, Path(folder))
-        town.story = []
-        verdict = town.play()
-    for line in town.story:
-        say(line)
-    for problem in verdict.problems:
-        say(f"PROBLEM {problem}")
-    return 1 if verdict.problems else 0
+def _replay(plan: Plan) -> int:
+    with memory_directory() as directory:
+        simulation = simulation_class_for(plan)(plan, Path(directory))
+        simulation.event_log = []
+        result = simulation.run()
+    for line in simulation.event_log:
+        report(line)
+    for problem in result.problems:
+        report(f"PROBLEM {problem}")
+    return 1 if result.problems else 0
 
 
-def _day(first: int) -> int:
-    """Twenty-four hours of quiet after a busy start."""
-    plan = replace(drawn(first), acts=60, pace=(300.0, 900.0), quiet=86_400.0)
-    with quick_folder() as folder:
-        town = Town(plan, Path(folder))
-        verdict = town.play()
+def _run_idle_day(first_seed: int) -> int:
+    """Run a short workload followed by 24 idle hours."""
+    plan = replace(random_plan(first_seed), actions=60, poll_interval=(300.0, 900.0), idle_seconds=86_400.0)
+    with memory_directory() as directory:
+        simulation = Simulation(plan, Path(directory))
+        result = simulation.run()
     gaps = sorted(
-        gap for portal in town.portals.values() for gap in portal.gaps(since=verdict.seconds - 80_000.0)
+        gap
+        for system in simulation.systems.values()
+        for gap in system.poll_gaps(since=result.seconds - 80_000.0)
     )
-    say(
-        f"seed {first}: {verdict.seconds / 3600:.1f} simulated hours, "
-        f"problems {verdict.problems or 'none'}; seconds "
-        f"between two polls of a kind: least {gaps[0]:.0f}, median {statistics.median(gaps):.0f}, "
-        f"most {gaps[-1]:.0f}"
+    report(
+        f"seed {first_seed}: {result.seconds / 3600:.1f} simulated hours, "
+        f"problems {result.problems or 'none'}; seconds "
+        f"between two polls of a kind: min {gaps[0]:.0f}, median {statistics.median(gaps):.0f}, "
+        f"max {gaps[-1]:.0f}"
     )
-    return 1 if verdict.problems else 0
+    return 1 if result.problems else 0
 
 
-def _planted(first: int, only: str) -> int:
+def _run_planted(first_seed: int, only: str) -> int:
+    from simulation.patch_runner import run_mistakes
     from simulation.patches import MISTAKES
-    from simulation.planting import table as plant
 
-    some = tuple(one for one in MISTAKES if only in f"{one.area}: {one.name}")
-    found = plant(some, first, 120, say)
-    times = [caught.seconds for _, caught in found if caught.seed is not None]
-    missed = [mistake.name for mistake, caught in found if caught.seed is None]
-    middle = statistics.median(times) if times else 0.0
-    say(
-        f"mistakes {len(found)}, caught {len(times)}, median {middle:.1f} s of processor, "
+    selected = tuple(mistake for mistake in MISTAKES if only in f"{mistake.area}: {mistake.name}")
+    results = run_mistakes(selected, first_seed, 120, report)
+    times = [detection.seconds for _, detection in results if detection.seed is not None]
+    missed = [mistake.name for mistake, detection in results if detection.seed is None]
+    median_seconds = statistics.median(times) if times else 0.0
+    report(
+        f"mistakes {len(results)}, caught {len(times)}, median {median_seconds:.1f} s of CPU time, "
         f"missed {missed or 'none'}"
     )
     return 1 if missed else 0

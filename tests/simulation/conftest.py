@@ -1,4 +1,4 @@
-"""A simulation has its own clock and its own ears for logs: the tests after it get the real ones back."""
+"""Restore the webhook clock and the logging configuration, which a simulation replaces globally."""
 
 from __future__ import annotations
 
@@ -8,14 +8,13 @@ import pytest
 import structlog
 from standardwebhooks import webhooks
 
-CLOCK, LOGS = webhooks.datetime, structlog.get_config()
-"""Read with this file, before anything simulated:
-a whole module's fixture begins before those of its tests.
+CLOCK, LOG_CONFIG = webhooks.datetime, structlog.get_config()
+"""The original values. They are read at import because module-scoped fixtures run before the fixture below.
 """
 
 
 @pytest.fixture(autouse=True)
-def _the_real_world_afterwards() -> Iterator[None]:
+def _restore_clock_and_logging() -> Iterator[None]:
     yield
-    webhooks.datetime = CLOCK  # type: ignore[misc]  # the library has no seam for its clock
-    structlog.configure(**LOGS)
+    webhooks.datetime = CLOCK  # type: ignore[misc]  # the library has no injectable clock
+    structlog.configure(**LOG_CONFIG)

@@ -1,8 +1,8 @@
-"""Every place where a process can end: each step of its loop, each commit and each call, before and after.
+"""Kill medmost at every crash point: each loop step, and before and after each commit and request.
 
-A flow is played with one fault. At its places the simulation forks: the child's process of medmost dies
-there, is started again and must bring everything level; the parent goes on as if nothing had happened. So a
-place costs one recovery and not one run. Every fourth child dies once more while it recovers.
+A short flow runs with one fault, and the simulation forks at each crash point. In the child, medmost is
+killed, restarts and must synchronize both systems. The parent continues unaffected, so a crash point costs
+one recovery instead of a full run. Every fourth child is killed again during recovery.
 """
 
 from __future__ import annotations
@@ -23,34 +23,40 @@ from pathlib import Path
 
 import msgspec
 
-from simulation.histories import quick_folder
-from simulation.town import Plan, Town
-from simulation.weather import CALLS
+from simulation.faults import CALL_FAULTS
+from simulation.runner import Plan, Simulation
+from simulation.stepped_scenarios import memory_directory
 
 FLOWS: dict[str, tuple[str, ...]] = {
-    "policies": ("policies",), "visits": ("policies", "visits"), "results": ("policies", "results"),
-    "vaccinations": ("policies", "vaccinations"), "requests": ("policies", "requests"),
+    "policies": ("policies",),
+    "visits": ("policies", "visits"),
+    "results": ("policies", "results"),
+    "vaccinations": ("policies", "vaccinations"),
+    "requests": ("policies", "requests"),
     "organizations": ("policies", "organizations"),
-}  # fmt: skip
-NONE = "no fault"
-SOME_OF_PEOPLE = ("both edit one field", "deleted against an edit", "deleted at both", "entered twice",
-                  "key changed",
-                  "moved")  # fmt: skip
-NOTICES = ("notice lost", "notice twice", "notice late", "committed late")
-FAULTS = (NONE, *CALLS, *NOTICES, *SOME_OF_PEOPLE)
+}
+NO_FAULT = "no fault"
+USER_FAULT_SAMPLE = (
+    "both edit one field",
+    "deleted while edited",
+    "deleted at both",
+    "entered twice",
+    "key changed",
+    "moved",
+)
+WEBHOOK_FAULT_SAMPLE = ("webhook lost", "webhook duplicated", "webhook late", "committed late")
+FAULTS = (NO_FAULT, *CALL_FAULTS, *WEBHOOK_FAULT_SAMPLE, *USER_FAULT_SAMPLE)
 PARTS = 8
-"""Each unit takes every eighth place; so the first hour sees every flow with every fault,
-and the others the rest.
-"""
+"""Each unit covers every eighth crash point, so the first hour already tests every flow with every fault."""
 SEEDS = 5
 RECOVERING = "recovering, "
-"""Begins the names of places at which a process died that was recovering from a death at another."""
-AND_AGAIN = "\x1f"
-ACTS_AFTER = 2
+"""The prefix of crash points at which a process was killed a second time, during recovery."""
+SEPARATOR = "\x1f"
+ACTIONS_AFTER_KILL = 2
 
 
 class Unit(msgspec.Struct, frozen=True):
-    """A part of the places of one flow with one fault: what a line of the progress file is about."""
+    """A subset of the crash points of one flow with one fault. Each unit is one line in the progress file."""
 
     flow: str
     seed: int
@@ -58,164 +64,176 @@ class Unit(msgspec.Struct, frozen=True):
     part: int = 0
 
 
-class Told(msgspec.Struct):
-    """What came of a unit: places at which it was killed, by their sort, and what went wrong."""
+class UnitResult(msgspec.Struct):
+    """The result of a unit: the number of kills by type of crash point, and the violations."""
 
     unit: Unit
-    struck: int
-    places: dict[str, int]
+    fault_count: int = msgspec.field(name="struck")
+    crash_points: dict[str, int] = msgspec.field(name="places")
     problems: list[str]
     seconds: float
 
 
-class Forking(Town):
-    """A run that forks at its places: every so many steps of the loop,
-    and every so many places around an effect.
+class ForkingSimulation(Simulation):
+    """A run that forks at every `every`-th loop step and every `every_effect`-th commit or request.
 
-    `only`: forks at this one place alone, and its child tells the whole story.
+    If `only` is set, the run forks only at that crash point, and the child reports its full event log.
     """
 
-    def __init__(self, unit: Unit, folder: Path, every: int, every_effect: int, only: str = "") -> None:
-        super().__init__(plan_of(unit), folder)
+    def __init__(self, unit: Unit, directory: Path, every: int, every_effect: int, only: str = "") -> None:
+        super().__init__(plan_of(unit), directory)
         self.unit, self.only = unit, only
         self.every, self.every_effect = every, every_effect
-        self.places: Counter[str] = Counter()
-        self.told: list[str] = []
+        self.crash_points: Counter[str] = Counter()
+        self.child_problems: list[str] = []
         self.child = self.slowed = False
         self.forking = True
-        self.story = [] if only else None
+        self.event_log = [] if only else None
 
     def _on_step(self, owner: int) -> bool:
         self.points["step"] += 1
-        return self._is_place("step", self.every) and self._fork("step", self.points["step"])
+        return self._is_crash_point("step", self.every) and self._fork("step", self.points["step"])
 
-    def dies(self, owner: int, point: str) -> bool:
+    def maybe_kill(self, owner: int, point: str) -> bool:
         if self.process is None or owner != self.process.owner:
             return owner in self.loop.dead
-        if self.child and self.again_at:
-            self.again_at -= 1
-            if not self.again_at:
-                self.again = f"{RECOVERING}{point}"
+        if self.child and self.second_kill_countdown:
+            self.second_kill_countdown -= 1
+            if not self.second_kill_countdown:
+                self.second_kill = f"{RECOVERING}{point}"
                 self._kill(f"again {point}")
                 return True
         self.points["effect"] += 1
-        return self._is_place("effect", self.every_effect) and self._fork(point, self.points["effect"])
+        return self._is_crash_point("effect", self.every_effect) and self._fork(point, self.points["effect"])
 
-    def _is_place(self, sort: str, every: int) -> bool:
-        return bool(self.only) or self.points[sort] % every == self.unit.part % every
+    def _is_crash_point(self, category: str, every: int) -> bool:
+        return bool(self.only) or self.points[category] % every == self.unit.part % every
 
-    def _next_act(self, left: int) -> None:
-        """After a kill people do a little more, while it recovers, and then wait for its end."""
-        super()._next_act(min(left, ACTS_AFTER) if self.child and not self.slowed else left)
+    def _next_action(self, remaining: int) -> None:
+        """Limit the workload in a child to a few more actions, which overlap with the recovery."""
+        super()._next_action(
+            min(remaining, ACTIONS_AFTER_KILL) if self.child and not self.slowed else remaining
+        )
         self.slowed = self.child
 
-    def _calm_down(self) -> None:
-        super()._calm_down()
-        self.loop.soon(15.0, self._no_more)
+    def _stop_faults(self) -> None:
+        super()._stop_faults()
+        self.loop.schedule(15.0, self._stop_forking)
 
-    def _no_more(self) -> None:
+    def _stop_forking(self) -> None:
         self.forking = False
 
-    again_at = 0
-    again = ""
-    """Where the child died once more, if it did."""
+    second_kill_countdown = 0
+    second_kill = ""
+    """The crash point at which the child was killed a second time, if any."""
 
     def _fork(self, point: str, number: int) -> bool:
-        """True in the child, whose process is dead now."""
-        place = f"{point} at {number}"
-        if self.child or not self.forking or self.only not in ("", place):
+        """Fork and kill medmost in the child. Return True in the child and False in the parent."""
+        crash_point = f"{point} at {number}"
+        if self.child or not self.forking or self.only not in ("", crash_point):
             return False
-        self.places[point] += 1
+        self.crash_points[point] += 1
         sys.stdout.flush()
         reading, writing = os.pipe()
         child = os.fork()
         if child:
             os.close(writing)
-            with os.fdopen(reading) as told:
-                line = told.read()
+            with os.fdopen(reading) as pipe:
+                line = pipe.read()
             os.waitpid(child, 0)
-            line, _, again = line.partition(AND_AGAIN)
-            if again:
-                self.places[again] += 1
-            if line != "right":
-                self.told.append(f"{place}: {line or 'the child died'}")
+            line, _, second_kill = line.partition(SEPARATOR)
+            if second_kill:
+                self.crash_points[second_kill] += 1
+            if line != "ok":
+                self.pipe.append(f"{crash_point}: {line or 'the child died'}")
             return False
         os.close(reading)
-        gc.disable()  # a short life: looking for garbage costs more than keeping it
+        gc.disable()  # the child is short-lived, so garbage collection would only waste time
         self.child, self.pipe = True, writing
-        self.plan = replace(self.plan, calm=False)  # an answer under way is lost with the process
-        asyncio._set_running_loop(self.loop)  # it is known by process
+        self.plan = replace(self.plan, fault_free=False)  # the kill loses any response in transit
+        asyncio._set_running_loop(self.loop)  # asyncio tracks the running loop by process ID
         turn, left_out = divmod(number // PARTS, 4)
-        self.again_at = 0 if left_out else 1 + turn % 7
-        self._die_apart()
+        self.second_kill_countdown = 0 if left_out else 1 + turn % 7
+        self._kill_in_child()
         return True
 
-    def _die_apart(self) -> None:
-        """The child's own copy of the state, and no hand on the parent's:
-        its connections are left as they are.
-        """
+    def _kill_in_child(self) -> None:
+        """Copy the database for the child and kill medmost without closing the inherited connections."""
         assert self.process is not None
-        mine = self.folder / f"child-{os.getpid()}"
-        mine.mkdir()
+        child_directory = self.directory / f"child-{os.getpid()}"
+        child_directory.mkdir()
         for tail in ("", "-wal"):
             part = self.path.with_name(self.path.name + tail)
             if part.exists():
-                shutil.copyfile(part, mine / part.name)
+                shutil.copyfile(part, child_directory / part.name)
         database = self.process.database
-        KEPT.extend(one for one in (database._writer, database._reader) if one is not None)
+        INHERITED_CONNECTIONS.extend(
+            handle for handle in (database._writer, database._reader) if handle is not None
+        )
         database._writer = database._reader = None
-        self.folder = mine
+        self.directory = child_directory
         self._kill("forked")
 
-    def _quiet(self) -> list[str]:
-        return [] if self.child else super()._quiet()  # it has been judged a moment ago
+    def _check_idle(self) -> list[str]:
+        return [] if self.child else super()._check_idle()  # the invariants have just been checked
 
     def finish(self, problems: list[str]) -> None:
-        """In the child: tells the parent and is no more."""
-        with os.fdopen(self.pipe, "w") as told:
-            told.write("\n".join(self.story) if self.story is not None else "")
-            told.write("; ".join(problems[:3]) or "right")
-            told.write(AND_AGAIN + self.again)
-        shutil.rmtree(self.folder, ignore_errors=True)
+        """Send the child's result to the parent and exit."""
+        with os.fdopen(self.pipe, "w") as pipe:
+            pipe.write("\n".join(self.event_log) if self.event_log is not None else "")
+            pipe.write("; ".join(problems[:3]) or "ok")
+            pipe.write(SEPARATOR + self.second_kill)
+        shutil.rmtree(self.directory, ignore_errors=True)
         os._exit(0)
 
 
-KEPT: list[sqlite3.Connection] = []
-"""Connections of the parent's that a child must not close: closing would touch the parent's file."""
+INHERITED_CONNECTIONS: list[sqlite3.Connection] = []
+"""Inherited connections. A child must not close them, because that would modify the parent's database."""
 
 
 def plan_of(unit: Unit) -> Plan:
-    """A few busy seconds; calls of a sort are struck often enough that few such calls meet the fault."""
-    sure = () if unit.fault == NONE else (unit.fault,)
-    calls = CALLS.get(unit.fault, ())
-    share = 10.0 if not calls or "page" in calls else 15.0
-    return Plan(unit.seed, acts=12, per_second=3.0, patients=2, collections=FLOWS[unit.flow], pace=(8.0,
-                20.0),
-                weather=1.0, quiet=0.0, calm=True, sure=sure, surely=share, deadline=4.0)  # fmt: skip
+    """Return a plan of a few busy seconds, with a fault rate high enough to affect infrequent calls."""
+    forced_faults = () if unit.fault == NO_FAULT else (unit.fault,)
+    calls = CALL_FAULTS.get(unit.fault, ())
+    rate = 10.0 if not calls or "page" in calls else 15.0
+    return Plan(
+        unit.seed,
+        actions=12,
+        actions_per_second=3.0,
+        patients=2,
+        collections=FLOWS[unit.flow],
+        poll_interval=(8.0, 20.0),
+        fault_level=1.0,
+        idle_seconds=0.0,
+        fault_free=True,
+        forced_faults=forced_faults,
+        forced_rate=rate,
+        deadline=4.0,
+    )
 
 
-def run_unit(unit: Unit, every: int = PARTS, every_effect: int = PARTS, only: str = "") -> Told:
-    began = time.process_time()
-    if unit.fault != NONE and not _strikes(msgspec.structs.replace(unit, part=0)):
-        return Told(unit, 0, {}, [], round(time.process_time() - began, 1))
-    with quick_folder() as folder:
-        town = Forking(unit, Path(folder), every, every_effect, only)
-        verdict = town.play()
-        if town.child:
-            town.finish(verdict.problems)
-        problems = [*town.told, *verdict.problems]
-        seconds = round(time.process_time() - began, 1)
-        return Told(unit, verdict.faults[unit.fault], dict(town.places), problems, seconds)
+def run_unit(unit: Unit, every: int = PARTS, every_effect: int = PARTS, only: str = "") -> UnitResult:
+    started = time.process_time()
+    if unit.fault != NO_FAULT and not _fault_occurs(msgspec.structs.replace(unit, part=0)):
+        return UnitResult(unit, 0, {}, [], round(time.process_time() - started, 1))
+    with memory_directory() as directory:
+        simulation = ForkingSimulation(unit, Path(directory), every, every_effect, only)
+        result = simulation.run()
+        if simulation.child:
+            simulation.finish(result.problems)
+        problems = [*simulation.child_problems, *result.problems]
+        seconds = round(time.process_time() - started, 1)
+        return UnitResult(unit, result.faults[unit.fault], dict(simulation.crash_points), problems, seconds)
 
 
 @cache
-def _strikes(unit: Unit) -> bool:
-    with quick_folder() as folder:
-        return bool(Town(plan_of(unit), Path(folder)).play().faults[unit.fault])
+def _fault_occurs(unit: Unit) -> bool:
+    with memory_directory() as directory:
+        return bool(Simulation(plan_of(unit), Path(directory)).run().faults[unit.fault])
 
 
 def units() -> list[Unit]:
-    """Rounds: each meets every flow with every fault."""
+    """Return all units, ordered so that each round covers every flow with every fault."""
     return [
         Unit(flow, seed, fault, part)
         for seed in range(SEEDS)
@@ -225,48 +243,52 @@ def units() -> list[Unit]:
     ]
 
 
-def main(progress: Path, seconds: float, say: Callable[[str], None]) -> int:
-    """Goes on where `progress` ends, until all units are done or time is up."""
+def main(progress: Path, seconds: float, report: Callable[[str], None]) -> int:
+    """Resume from the `progress` file and run units until all are done or the time limit is reached."""
     done = (
-        [msgspec.json.decode(line, type=Told) for line in progress.read_bytes().splitlines()]
+        [msgspec.json.decode(line, type=UnitResult) for line in progress.read_bytes().splitlines()]
         if progress.exists()
         else []
     )
-    known, end = {told.unit for told in done}, time.monotonic() + seconds
-    left = iter([unit for unit in units() if unit not in known])
-    with ProcessPoolExecutor(2) as pool, progress.open("ab") as kept:
-        running: set[Future[Told]] = set()
+    known, end = {unit_result.unit for unit_result in done}, time.monotonic() + seconds
+    remaining = iter([unit for unit in units() if unit not in known])
+    with ProcessPoolExecutor(2) as pool, progress.open("ab") as progress_file:
+        running: set[Future[UnitResult]] = set()
         while True:
-            while len(running) < 2 and time.monotonic() < end and (unit := next(left, None)) is not None:
+            while len(running) < 2 and time.monotonic() < end and (unit := next(remaining, None)) is not None:
                 running.add(pool.submit(run_unit, unit))
             if not running:
                 break
             ended, running = wait(running, return_when=FIRST_COMPLETED)
-            for told in [future.result() for future in ended]:
-                done.append(told)
-                kept.write(msgspec.json.encode(told) + b"\n")
-                kept.flush()
-                for problem in told.problems:
-                    say(f"{name_of(told.unit)}:{problem}")
-    return _sum_up(done, say)
+            for unit_result in [future.result() for future in ended]:
+                done.append(unit_result)
+                progress_file.write(msgspec.json.encode(unit_result) + b"\n")
+                progress_file.flush()
+                for problem in unit_result.problems:
+                    report(f"{name_of(unit_result.unit)}:{problem}")
+    return _summarize(done, report)
 
 
-def _sum_up(done: list[Told], say: Callable[[str], None]) -> int:
-    places: Counter[str] = Counter()
-    counted = [told for told in done if told.struck or told.unit.fault == NONE]
-    for told in done:
-        places.update(told.places)
-    for place, times in places.most_common():
-        say(f"{place:<36}{times:>8}")
-    failing = sum(bool(told.problems) for told in done)
-    met = {(told.unit.flow, told.unit.fault) for told in counted}
-    recovering = sum(times for place, times in places.items() if place.startswith(RECOVERING))
-    say(
-        f"units {len(done)} of {len(units())} ({len(done) - len(counted)} where the fault had "
-        "nothing to strike), "
-        f"flows with faults {len(met)} of {len(FLOWS) * len(FAULTS)}, "
-        f"distinct triples (flow, place, fault) {places.total() - recovering}, "
-        f"and {recovering} second deaths while recovering from one of them, "
+def _summarize(done: list[UnitResult], report: Callable[[str], None]) -> int:
+    crash_points: Counter[str] = Counter()
+    counted = [
+        unit_result for unit_result in done if unit_result.fault_count or unit_result.unit.fault == NO_FAULT
+    ]
+    for unit_result in done:
+        crash_points.update(unit_result.crash_points)
+    for crash_point, times in crash_points.most_common():
+        report(f"{crash_point:<36}{times:>8}")
+    failing = sum(bool(unit_result.problems) for unit_result in done)
+    covered = {(unit_result.unit.flow, unit_result.unit.fault) for unit_result in counted}
+    recovering = sum(
+        times for crash_point, times in crash_points.items() if crash_point.startswith(RECOVERING)
+    )
+    report(
+        f"units {len(done)} of {len(units())} ({len(done) - len(counted)} in which the fault "
+        "never occurred), "
+        f"flows with faults {len(covered)} of {len(FLOWS) * len(FAULTS)}, "
+        f"distinct triples (flow, crash point, fault) {crash_points.total() - recovering}, "
+        f"and {recovering} second kills during recovery, "
         f"units with violations {failing}"
     )
     return 1 if failing else 0
@@ -276,11 +298,11 @@ def name_of(unit: Unit) -> str:
     return f"{unit.flow}:{unit.fault}:{unit.seed}"
 
 
-def again(name: str, say: Callable[[str], None]) -> int:
-    """The story of one kill: `flow:fault:seed:place`, as a violation was told."""
-    flow, fault, seed, place = name.split(":", 3)
-    told = run_unit(Unit(flow, int(seed), fault), only=place)
-    for problem in told.problems:
-        say(problem)
-    say(f"places {sum(told.places.values())}, problems {len(told.problems)}")
-    return 1 if told.problems else 0
+def replay_kill(name: str, report: Callable[[str], None]) -> int:
+    """Replay one kill and print its events. `name` is `flow:fault:seed:point` from a violation message."""
+    flow, fault, seed, crash_point = name.split(":", 3)
+    unit_result = run_unit(Unit(flow, int(seed), fault), only=crash_point)
+    for problem in unit_result.problems:
+        report(problem)
+    report(f"crash points {sum(unit_result.crash_points.values())}, problems {len(unit_result.problems)}")
+    return 1 if unit_result.problems else 0

@@ -1,9 +1,8 @@
-"""An event loop whose time is a number and whose next step is drawn:
-the real engine runs on it, from one seed.
+"""A deterministic event loop with virtual time and a seeded scheduler.
 
-Every step belongs to an owner: the world (0) or one process of medmost. A process that is killed is an owner
-whose steps never run again; one that is stopped for a while is an owner whose steps are put off. Work for
-threads runs inline as a step of its own, so that other steps come between its call and its answer.
+Every callback has an owner: the environment (0) or a medmost process. The callbacks of a killed process never
+run, and those of a suspended process are postponed. Executor jobs run inline as separate steps, so other
+callbacks can run between the submission of a job and its result.
 """
 
 from __future__ import annotations
@@ -17,17 +16,17 @@ from collections.abc import Callable
 from concurrent.futures import Executor
 from typing import Any
 
-WORLD = 0
-OWNER: contextvars.ContextVar[int] = contextvars.ContextVar("owner", default=WORLD)
-MOST_STEPS = 20_000_000
+ENVIRONMENT = 0
+OWNER: contextvars.ContextVar[int] = contextvars.ContextVar("owner", default=ENVIRONMENT)
+MAX_STEPS = 20_000_000
 
 
-class Endless(Exception):
-    """More steps at one moment than anything sensible takes."""
+class NoProgress(Exception):
+    """The loop is deadlocked or has exceeded the maximum number of steps."""
 
 
-class Inline(Executor):
-    """Stands for a thread; `writes` tells the writer's from the reader's."""
+class InlineExecutor(Executor):
+    """A placeholder for a thread pool. `writes` is True for the database's writer thread."""
 
     def __init__(self, *, writes: bool) -> None:
         self.writes = writes
@@ -37,32 +36,34 @@ class Inline(Executor):
 
 
 class SimLoop(asyncio.BaseEventLoop):
-    """Seeded scheduling and virtual time.
-
-    `shuffles`: any ready step may be next; else they run as they came.
+    """An event loop with virtual time. It runs ready callbacks in random order if `shuffles` is set, else
+    FIFO.
     """
 
     def __init__(self, rng: random.Random, *, shuffles: bool = True) -> None:
         super().__init__()
         self.rng, self.shuffles = rng, shuffles
-        self._ready: list[Any] = []  # type: ignore[assignment]  # a list: any of them may be next
-        # a heap; the number keeps handles from being compared
+        self._ready: list[Any] = []  # type: ignore[assignment]  # a list allows random selection
+        # A heap. The counter breaks ties, because handles cannot be compared.
         self._timers: list[tuple[float, int, Any]] = []
         self._count = 0
         self.now = 0.0
         self.steps = 0
         self.dead: set[int] = set()
         self.frozen: dict[int, float] = {}
-        self.on_step: Callable[[int], bool] | None = None  # told before a process's step; True: it died there
-        # owner, writes, before; True: it died there
+        # Called before each step of a process; returns True if it killed the process.
+        self.on_step: Callable[[int], bool] | None = None
+        # Called with (owner, writes, before) around each executor job. Returns True if it killed the process.
         self.on_work: Callable[[int, bool, bool], bool] | None = None
-        self.failed: list[str] = []
-        self._at_this_moment = 0
-        self._remains: list[asyncio.Task[Any]] = []
-        self.world = contextvars.copy_context()
-        self.world.run(OWNER.set, WORLD)
+        self.errors: list[str] = []
+        self._steps_at_current_time = 0
+        self._killed_tasks: list[asyncio.Task[Any]] = []
+        self.environment = contextvars.copy_context()
+        self.environment.run(OWNER.set, ENVIRONMENT)
         self.set_exception_handler(
-            lambda _, told: self.failed.append(f"{told.get('message')}: {told.get('exception')!r}")
+            lambda _, error_context: self.errors.append(
+                f"{error_context.get('message')}: {error_context.get('exception')!r}"
+            )
         )
 
     # ------------------------------------------------------------ time
@@ -70,12 +71,12 @@ class SimLoop(asyncio.BaseEventLoop):
         return self.now
 
     def jump(self, seconds: float) -> None:
-        """Time passes and nothing runs: the machine slept, or a step took that long."""
+        """Advance the clock without running callbacks, as if the loop were blocked."""
         self.now += seconds
 
-    def soon(self, delay: float, call: Callable[..., Any], *args: Any) -> asyncio.TimerHandle:
-        """A step of the world's."""
-        return self.call_later(delay, call, *args, context=self.world)
+    def schedule(self, delay: float, callback: Callable[..., Any], *args: Any) -> asyncio.TimerHandle:
+        """Schedule a callback that belongs to the environment, so that it survives a crash."""
+        return self.call_later(delay, callback, *args, context=self.environment)
 
     # ------------------------------------------------------------ steps
     def _run_once(self) -> None:
@@ -84,9 +85,9 @@ class SimLoop(asyncio.BaseEventLoop):
             heapq.heappop(timers)[2]._scheduled = False
         if not ready and not self._stopping:  # type: ignore[attr-defined]  # set by stop()
             if not timers:
-                raise Endless("nothing will ever happen again")
+                raise NoProgress("deadlock: no callback is ready or scheduled")
             if timers[0][0] > self.now:
-                self.now, self._at_this_moment = timers[0][0], 0
+                self.now, self._steps_at_current_time = timers[0][0], 0
         while timers and timers[0][0] <= self.now:
             handle = heapq.heappop(timers)[2]
             handle._scheduled = False
@@ -97,29 +98,31 @@ class SimLoop(asyncio.BaseEventLoop):
 
     def _step(self, ready: list[Any]) -> None:
         if self.shuffles and len(ready) > 1:
-            at = int(self.rng.random() * len(ready))
-            ready[at], ready[-1] = ready[-1], ready[at]
+            index = int(self.rng.random() * len(ready))
+            ready[index], ready[-1] = ready[-1], ready[index]
             handle = ready.pop()
         else:
             handle = ready.pop(0)
         if handle._cancelled:
             return
         self.steps += 1
-        self._at_this_moment += 1
-        if self._at_this_moment > 200_000 or self.steps > MOST_STEPS:
-            raise Endless(f"{self._at_this_moment} steps at one moment: {handle!r}"[:300])
-        owner = handle._context.get(OWNER, WORLD)
+        self._steps_at_current_time += 1
+        if self._steps_at_current_time > 200_000 or self.steps > MAX_STEPS:
+            raise NoProgress(
+                f"{self._steps_at_current_time} steps without advancing the clock: {handle!r}"[:300]
+            )
+        owner = handle._context.get(OWNER, ENVIRONMENT)
         if owner:
             if owner in self.dead:
                 return
             if (until := self.frozen.get(owner, 0.0)) > self.now:
-                self.call_at(until, ready_again, self, handle, context=self.world)
+                self.call_at(until, requeue, self, handle, context=self.environment)
                 return
             if self.on_step is not None and self.on_step(owner):
                 return
         handle._run()
 
-    # ------------------------------------------------------------ what the base class asks for
+    # ------------------------------------------------------------ BaseEventLoop overrides
     def call_soon(self, callback: Callable[..., Any], *args: Any, context: Any = None) -> asyncio.Handle:
         handle = asyncio.Handle(callback, args, self, context)
         self._ready.append(handle)
@@ -137,10 +140,10 @@ class SimLoop(asyncio.BaseEventLoop):
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> Any:
         future = self.create_future()
-        self.call_soon(self._work, future, executor, func, args)
+        self.call_soon(self._run_job, future, executor, func, args)
         return future
 
-    def _work(
+    def _run_job(
         self, future: asyncio.Future[Any], executor: Any, func: Callable[..., Any], args: tuple[Any, ...]
     ) -> None:
         owner, writes = OWNER.get(), getattr(executor, "writes", False)
@@ -170,36 +173,40 @@ class SimLoop(asyncio.BaseEventLoop):
 
     def _asyncgen_finalizer_hook(self, agen: Any) -> None:
         if not self.is_closed() and OWNER.get() not in self.dead:
-            super()._asyncgen_finalizer_hook(agen)  # type: ignore[misc]  # the base class's own
+            super()._asyncgen_finalizer_hook(agen)  # type: ignore[misc]  # private method of the base class
 
-    def lay_out(self, owner: int) -> None:
-        """A process is dead. Its tasks are kept, because one that is collected runs its `finally` blocks."""
+    def kill_owner(self, owner: int) -> None:
+        """Mark a process as killed. Retain its tasks, because garbage collection would run their `finally`
+        blocks.
+        """
         self.dead.add(owner)
         for task in asyncio.all_tasks(self):
-            task._log_destroy_pending = False  # type: ignore[attr-defined]  # it was killed, not forgotten
-            self._remains.append(task)
+            task._log_destroy_pending = False  # type: ignore[attr-defined]  # suppresses a warning
+            self._killed_tasks.append(task)
 
-    def bury(self) -> None:
-        """Ends what is left of every process, with nothing that could still have an effect."""
-        self.lay_out(WORLD)
-        told, sys.unraisablehook = sys.unraisablehook, lambda _: None  # ends of what is dead anyway
+    def close_tasks(self) -> None:
+        """Close all remaining coroutines and discard pending callbacks."""
+        self.kill_owner(ENVIRONMENT)
+        # Ignore errors from killed coroutines.
+        previous_hook, sys.unraisablehook = sys.unraisablehook, lambda _: None
         try:
-            self._close_remains()
+            self._close_killed_tasks()
         finally:
-            sys.unraisablehook = told
+            sys.unraisablehook = previous_hook
         self._ready.clear()
         self._timers.clear()
 
-    def _close_remains(self) -> None:
-        for task in self._remains:
+    def _close_killed_tasks(self) -> None:
+        for task in self._killed_tasks:
             coroutine = task.get_coro()
             if coroutine is not None:
                 try:
                     coroutine.close()  # type: ignore[union-attr]  # coroutines only
-                except (RuntimeError, ValueError):  # a `finally` that waits, or wants its context
+                # A `finally` block awaited or needed its original context.
+                except (RuntimeError, ValueError):
                     continue
-        self._remains.clear()
+        self._killed_tasks.clear()
 
 
-def ready_again(loop: SimLoop, handle: Any) -> None:
+def requeue(loop: SimLoop, handle: Any) -> None:
     loop._ready.append(handle)

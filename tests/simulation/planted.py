@@ -1,7 +1,6 @@
-"""Mistakes planted in the engine, each a rule switched off: the simulation must notice every one.
+"""Bugs injected by monkeypatching, each of which disables one rule. The stepped simulation must detect them.
 
-A mistake is a function that is given `patch(owner, name,
-value)` and puts the wrong thing in the right one's place.
+Each mistake is a function that receives `patch(owner, name, value)` and installs a faulty implementation.
 """
 
 from __future__ import annotations
@@ -24,290 +23,311 @@ from medmost.sync.outbound import claim, results, send
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.pairs import authorization, replan, unit_of_work
 from medmost.sync.pairs.context import MappedObservation
-from simulation.portals import Stop
+from simulation.stepped_systems import PausePoint
 
 Patch = Callable[[Any, str, Any], None]
 
 
-def no_look_before_a_second_create(patch: Patch) -> None:
-    async def blind(*_: Any) -> None:
+def create_retried_without_search(patch: Patch) -> None:
+    async def faulty(*_: Any) -> None:
         return None
 
-    patch(send, "_find_existing", blind)
+    patch(send, "_find_existing", faulty)
 
 
-def any_record_with_the_key_is_adopted(patch: Patch) -> None:
-    async def ours(*_: Any) -> str:
+def any_key_match_adopted(patch: Patch) -> None:
+    async def faulty(*_: Any) -> str:
         return "ours"
 
-    patch(Deliverer, "_classify_match", ours)
+    patch(Deliverer, "_classify_match", faulty)
 
 
-def whole_records_settle(patch: Patch) -> None:
-    right = pairing.apply_write_response
+def baseline_updated_for_all_fields(patch: Patch) -> None:
+    original = pairing.apply_write_response
 
-    def whole(pair: Pair, kind: Any, target: Side, answer: Observation, reading: Reading) -> None:
-        right(pair, kind, target, answer, reading)
+    def faulty(pair: Pair, kind: Any, target: Side, response: Observation, reading: Reading) -> None:
+        original(pair, kind, target, response, reading)
         for side in BOTH:
             state = pair.side(side)
             state.settled = dict(state.now or {})
 
-    patch(pairing, "apply_write_response", whole)
+    patch(pairing, "apply_write_response", faulty)
 
 
-def nothing_settles_before_both_look_equal(patch: Patch) -> None:
-    right = pairing.apply_write_response
+def baseline_not_updated_after_write(patch: Patch) -> None:
+    original = pairing.apply_write_response
 
-    def wait(pair: Pair, kind: Any, target: Side, answer: Observation, reading: Reading) -> None:
-        kept = {side: dict(pair.side(side).settled or {}) for side in BOTH}
-        right(pair, kind, target, answer, reading)
+    def faulty(pair: Pair, kind: Any, target: Side, response: Observation, reading: Reading) -> None:
+        baselines = {side: dict(pair.side(side).settled or {}) for side in BOTH}
+        original(pair, kind, target, response, reading)
         for side in BOTH:
-            pair.side(side).settled = kept[side]
+            pair.side(side).settled = baselines[side]
 
-    patch(pairing, "apply_write_response", wait)
+    patch(pairing, "apply_write_response", faulty)
 
 
-def an_older_version_replaces_a_newer_one(patch: Patch) -> None:
-    right = find_pair.find_or_create_pair
+def older_version_replaces_newer(patch: Patch) -> None:
+    original = find_pair.find_or_create_pair
 
-    def forget_order(at: unit_of_work.UnitOfWork, seen: MappedObservation) -> Any:
-        row, o = right(at, seen), seen.observation
-        if row is not None and row.pair.side(o.side).ref == o.ref:
-            row.pair.side(o.side).version = min(row.pair.side(o.side).version, o.version - 1)
+    def faulty(work: unit_of_work.UnitOfWork, record: MappedObservation) -> Any:
+        row, observation = original(work, record), record.observation
+        if row is not None and row.pair.side(observation.side).ref == observation.ref:
+            row.pair.side(observation.side).version = min(
+                row.pair.side(observation.side).version, observation.version - 1
+            )
         return row
 
-    patch(ingest, "find_or_create_pair", forget_order)
+    patch(ingest, "find_or_create_pair", faulty)
 
 
-def a_lost_lease_still_settles(patch: Patch) -> None:
-    right = results._apply_result
+def result_applied_after_lease_lost(patch: Patch) -> None:
+    original = results._apply_result
 
-    def unfenced(at: unit_of_work.UnitOfWork, outcome: Any, *rest: Any) -> None:
-        row = at.delivery(outcome.flight.pair, outcome.flight.side)
+    def faulty(work: unit_of_work.UnitOfWork, outcome: Any, *extra: Any) -> None:
+        row = work.delivery(outcome.flight.pair, outcome.flight.side)
         if row is not None:
             row.token, row.state = outcome.flight.token, DeliveryState.IN_FLIGHT
-        right(at, outcome, *rest)
+        original(work, outcome, *extra)
 
-    patch(results, "_apply_result", unfenced)
+    patch(results, "_apply_result", faulty)
 
 
-def the_cursor_moves_before_its_page(patch: Patch) -> None:
-    async def early(
-        self: poll.Poller, kind: str, pages: Any, passed: Any, act: str, told: str, *, keep: bool
+def cursor_saved_before_page(patch: Patch) -> None:
+    async def faulty(
+        self: poll.Poller, kind: str, pages: Any, result: Any, act: str, correlation: str, **_: Any
     ) -> None:
         async for page in pages:
             await self.database.write(
-                lambda tx, at=dict(page.cursor): cursors.move_cursor(tx, self.side.value, kind, at)
+                lambda tx, work=dict(page.cursor): cursors.move_cursor(tx, self.side.value, kind, work)
             )
-            await Stop("page", before=False)
+            await PausePoint("page", before=False)
             await self.database.write(
                 lambda tx, page=page: ingest.ingest_list_page(tx, self.context, page.observations, act=act)
             )
 
-    patch(poll.Poller, "_ingest_pages", early)
+    patch(poll.Poller, "_ingest_pages", faulty)
 
 
-def our_own_write_counts_as_a_change(patch: Patch) -> None:
-    right = pairing.apply_write_response
+def own_write_treated_as_change(patch: Patch) -> None:
+    original = pairing.apply_write_response
 
-    def unrecognised(pair: Pair, kind: Any, target: Side, answer: Observation, reading: Reading) -> None:
-        names = list(pair.side(target).sent.fields)  # type: ignore[union-attr]  # an answer to what was sent
-        right(pair, kind, target, answer, reading)
+    def faulty(pair: Pair, kind: Any, target: Side, response: Observation, reading: Reading) -> None:
+        names = list(pair.side(target).sent.fields)  # type: ignore[union-attr]  # set until the response is applied
+        original(pair, kind, target, response, reading)
         for name in names:
-            pair.side(target).settled.pop(name, None)  # type: ignore[union-attr]  # just settled
+            pair.side(target).settled.pop(name, None)  # type: ignore[union-attr]  # set by the call above
 
-    patch(pairing, "apply_write_response", unrecognised)
+    patch(pairing, "apply_write_response", faulty)
 
 
-def absence_is_a_delete(patch: Patch) -> None:
-    right = ingest.ingest_list_page
+def missing_record_treated_as_deleted(patch: Patch) -> None:
+    original = ingest.ingest_list_page
 
-    def vanish(tx: Any, context: Any, page: list[Observation], **rest: Any) -> int:
-        learned = right(tx, context, page, **rest)
-        if rest.get("cursor"):
-            system, kind, _ = rest["cursor"]
-            here = {one.ref for one in page}
+    def faulty(tx: Any, context: Any, page: list[Observation], **extra: Any) -> Any:
+        ingested = original(tx, context, page, **extra)
+        if extra.get("cursor"):
+            system, kind, _ = extra["cursor"]
+            listed_refs = {observation.ref for observation in page}
             column = system[0]
             known = tx.execute(
-                f"SELECT {column}_ref, {column}_version FROM pair "  # noqa: S608  # a letter
+                f"SELECT {column}_ref, {column}_version FROM pair "  # noqa: S608  # the prefix is one letter
                 f"WHERE kind = ? AND {column}_presence = 'here'",
                 (kind,),
             ).fetchall()
-            gone = [
+            deleted = [
                 Observation(side=Side(system), kind=kind, ref=ref, version=version + 1, doc=None)
                 for ref, version in known
-                if ref not in here
+                if ref not in listed_refs
             ]
-            right(tx, context, gone, act="absence")
-        return learned
+            original(tx, context, deleted, act="absence")
+        return ingested
 
-    patch(poll, "ingest_list_page", vanish)
-
-
-def deletes_are_blind(patch: Patch) -> None:
-    right = merging._merge_delete
-
-    def always(pair: Pair, kind: Any, target: Side, out: MergeResult) -> None:
-        right(pair, kind, target, out)
-        if out.conflicts.pop(merging.WHOLE_RECORD, None):
-            out.writes[target] = merging.PlannedWrite("delete", {})
-
-    patch(merging, "_merge_delete", always)
+    patch(poll, "ingest_list_page", faulty)
 
 
-def our_own_delete_is_a_persons(patch: Patch) -> None:
-    right = pairing.recreate_side
+def delete_ignores_edits(patch: Patch) -> None:
+    original = merging._merge_delete
 
-    def stillborn(pair: Pair, target: Side) -> None:
+    def faulty(pair: Pair, kind: Any, target: Side, result: MergeResult) -> None:
+        original(pair, kind, target, result)
+        if result.conflicts.pop(merging.WHOLE_RECORD, None):
+            result.writes[target] = merging.PlannedWrite("delete", {})
+
+    patch(merging, "_merge_delete", faulty)
+
+
+def own_delete_treated_as_user_delete(patch: Patch) -> None:
+    original = pairing.recreate_side
+
+    def faulty(pair: Pair, target: Side) -> None:
         if pair.side(target).presence != "gone":
-            right(pair, target)
+            original(pair, target)
 
-    patch(pairing, "recreate_side", stillborn)
+    patch(pairing, "recreate_side", faulty)
 
 
 def writes_are_unconditional(patch: Patch) -> None:
-    right = send._write
+    original = send._write
 
-    async def blind(one: Any, system: Any) -> Any:
-        if one.ref is not None:
-            one = msgspec.structs.replace(one, expected=system.seen(one.kind, one.ref).version)
-        return await right(one, system)
+    async def faulty(request: Any, system: Any) -> Any:
+        if request.ref is not None:
+            request = msgspec.structs.replace(
+                request, expected=system.record(request.kind, request.ref).version
+            )
+        return await original(request, system)
 
-    patch(send, "_write", blind)
+    patch(send, "_write", faulty)
 
 
-def what_is_sent_is_forgotten(patch: Patch) -> None:
-    right = claim._build_request
+def sent_request_not_stored(patch: Patch) -> None:
+    original = claim._build_request
 
-    def forgetful(
-        at: unit_of_work.UnitOfWork, row: Any, claimed: Any, side: Side, sent: Any, **rest: Any
+    def faulty(
+        work: unit_of_work.UnitOfWork, row: Any, claimed: Any, side: Side, sent: Any, **extra: Any
     ) -> Any:
-        made = right(at, row, claimed, side, sent, **rest)
+        request = original(work, row, claimed, side, sent, **extra)
         row.pair.side(side).sent = None
-        return made
+        return request
 
-    patch(claim, "_build_request", forgetful)
+    patch(claim, "_build_request", faulty)
 
 
-def the_incarnation_never_grows(patch: Patch) -> None:
-    right = pairing.recreate_side
+def incarnation_not_incremented(patch: Patch) -> None:
+    original = pairing.recreate_side
 
-    def same_again(pair: Pair, target: Side) -> None:
+    def faulty_recreate(pair: Pair, target: Side) -> None:
         before = pair.side(target).incarnation
-        right(pair, target)
+        original(pair, target)
         pair.side(target).incarnation = before
 
-    answered = pairing.apply_write_response
+    apply_response = pairing.apply_write_response
 
-    def unchanged(pair: Pair, kind: Any, target: Side, *rest: Any) -> None:
+    def faulty_apply(pair: Pair, kind: Any, target: Side, *extra: Any) -> None:
         before = pair.side(target).incarnation
-        answered(pair, kind, target, *rest)
+        apply_response(pair, kind, target, *extra)
         pair.side(target).incarnation = before
 
-    patch(pairing, "recreate_side", same_again)
-    patch(replan, "recreate_side", same_again)
-    patch(pairing, "apply_write_response", unchanged)
+    patch(pairing, "recreate_side", faulty_recreate)
+    patch(replan, "recreate_side", faulty_recreate)
+    patch(pairing, "apply_write_response", faulty_apply)
 
 
-def a_persons_field_is_overwritten(patch: Patch) -> None:
-    right = merging._merge_both
+def manual_field_overwritten(patch: Patch) -> None:
+    original = merging._merge_both
 
-    def bold(pair: Pair, field: Any, x: Any, y: Any, out: MergeResult) -> None:
+    def faulty(pair: Pair, kind: Any, field: Any, g_value: Any, e_value: Any, result: MergeResult) -> None:
         if field.owner is Owner.PERSON:
-            out.add_write(Side.EMIAS, field.name, x)
+            result.add_write(Side.EMIAS, field.name, g_value)
         else:
-            right(pair, field, x, y, out)
+            original(pair, kind, field, g_value, e_value, result)
 
-    patch(merging, "_merge_both", bold)
+    patch(merging, "_merge_both", faulty)
 
 
 def decided_conflicts_are_not_recorded(patch: Patch) -> None:
     patch(claim, "_record_decisions", lambda *_: None)
 
 
-def consent_is_not_asked(patch: Patch) -> None:
+def consent_not_checked(patch: Patch) -> None:
     patch(authorization, "_access_by_link", lambda *_: authorization.Access.ALLOWED)
 
 
-def silence_is_success(patch: Patch) -> None:
-    right = results._handle_transient_error
+def timeout_treated_as_success(patch: Patch) -> None:
+    original = results._handle_transient_error
 
-    def trusting(at: unit_of_work.UnitOfWork, row: Any, one: Any, *rest: Any) -> None:
-        state, other = row.pair.side(one.side), row.pair.side(one.side.other)
-        if one.op == "put":
+    def faulty(work: unit_of_work.UnitOfWork, row: Any, request: Any, *extra: Any) -> None:
+        state, other = row.pair.side(request.side), row.pair.side(request.side.other)
+        if request.op == "put":
             state.settled = {**(state.settled or {}), **state.sent.fields}
             other.settled = {**(other.settled or {}), **state.sent.source}
             state.sent = None
-        right(at, row, one, *rest)
+        original(work, row, request, *extra)
 
-    patch(results, "_handle_transient_error", trusting)
-
-
-def a_history_is_a_plain_field(patch: Patch) -> None:
-    right = merging._merge_change
-
-    def plain(pair: Pair, kind: Any, field: Any, out: MergeResult) -> None:
-        right(pair, kind, msgspec.structs.replace(field, style="replace"), out)
-
-    patch(merging, "_merge_change", plain)
+    patch(results, "_handle_transient_error", faulty)
 
 
-def a_state_may_go_back(patch: Patch) -> None:
-    def latest(field: Any, x: Any, y: Any, out: MergeResult) -> None:
-        out.add_write(Side.GOSUSLUGI, field.name, y)
+def history_merged_as_scalar(patch: Patch) -> None:
+    original = merging._merge_change
 
-    patch(merging, "_merge_state", latest)
+    def faulty(pair: Pair, kind: Any, field: Any, result: MergeResult) -> None:
+        original(pair, kind, msgspec.structs.replace(field, style="replace"), result)
+
+    patch(merging, "_merge_change", faulty)
 
 
-def keys_that_meet_are_not_noticed(patch: Patch) -> None:
-    patch(find_pair, "match", lambda at, seen, ours: ours or at.new_pair(seen.observation.kind))
+def status_moves_backward(patch: Patch) -> None:
+    def faulty(field: Any, g_value: Any, e_value: Any, changes: Any, result: MergeResult) -> None:
+        result.add_write(Side.GOSUSLUGI, field.name, e_value)
+
+    patch(merging, "_merge_state", faulty)
+
+
+def key_collision_ignored(patch: Patch) -> None:
+    patch(
+        find_pair,
+        "match",
+        lambda work, record, origin_row: origin_row or work.new_pair(record.observation.kind),
+    )
     patch(replan, "_handle_key_collision", lambda *_: False)
 
 
-def the_books_forget_what_was_unchanged(patch: Patch) -> None:
-    right = unit_of_work.UnitOfWork.count
+def unchanged_records_not_counted(patch: Patch) -> None:
+    original = unit_of_work.UnitOfWork.count
 
-    def careless(
-        self: unit_of_work.UnitOfWork, system: str, kind: str, account: str, number: int = 1
-    ) -> None:
-        if account != "unchanged":
-            right(self, system, kind, account, number)
+    def faulty(self: unit_of_work.UnitOfWork, system: str, kind: str, counter: str, number: int = 1) -> None:
+        if counter != "unchanged":
+            original(self, system, kind, counter, number)
 
-    patch(unit_of_work.UnitOfWork, "count", careless)
+    patch(unit_of_work.UnitOfWork, "count", faulty)
 
 
-def level_fields_are_written_again(patch: Patch) -> None:
-    right = merging.merge
+def synced_fields_written_again(patch: Patch) -> None:
+    original = merging.merge
 
-    def eager(pair: Pair, kind: Any) -> MergeResult:
-        out = right(pair, kind)
-        for name in out.level:
-            out.add_write(Side.EMIAS, name, (pair.emias.now or {}).get(name))
-        return out
+    def faulty(pair: Pair, kind: Any) -> MergeResult:
+        result = original(pair, kind)
+        for name in result.level:
+            result.add_write(Side.EMIAS, name, (pair.emias.now or {}).get(name))
+        return result
 
-    patch(claim, "merge", eager)
-    patch(replan, "merge", eager)
+    patch(claim, "merge", faulty)
+    patch(replan, "merge", faulty)
 
 
-# Two more that only longer searches notice (`make simulate ARGS=--planted`); their rules have tests of their
-# own in tests/unit/sync/test_exchange_rules.py.
-RARE: tuple[Callable[[Patch], None], ...] = (a_lost_lease_still_settles, our_own_delete_is_a_persons)
+# These two mistakes need more seeds than the tests run. Their rules are tested directly in
+# tests/unit/sync/test_exchange_rules.py.
+SLOW_TO_DETECT: tuple[Callable[[Patch], None], ...] = (
+    result_applied_after_lease_lost,
+    own_delete_treated_as_user_delete,
+)
 MISTAKES: tuple[Callable[[Patch], None], ...] = (
-    no_look_before_a_second_create, any_record_with_the_key_is_adopted, whole_records_settle,
-    nothing_settles_before_both_look_equal, an_older_version_replaces_a_newer_one,
-    the_cursor_moves_before_its_page, our_own_write_counts_as_a_change, absence_is_a_delete,
-     deletes_are_blind,
-     writes_are_unconditional, what_is_sent_is_forgotten, the_incarnation_never_grows,
-    a_persons_field_is_overwritten, decided_conflicts_are_not_recorded, consent_is_not_asked,
-    silence_is_success,
-    a_history_is_a_plain_field, a_state_may_go_back, keys_that_meet_are_not_noticed,
-    the_books_forget_what_was_unchanged, level_fields_are_written_again,
-)  # fmt: skip
+    create_retried_without_search,
+    any_key_match_adopted,
+    baseline_updated_for_all_fields,
+    baseline_not_updated_after_write,
+    older_version_replaces_newer,
+    cursor_saved_before_page,
+    own_write_treated_as_change,
+    missing_record_treated_as_deleted,
+    delete_ignores_edits,
+    writes_are_unconditional,
+    sent_request_not_stored,
+    incarnation_not_incremented,
+    manual_field_overwritten,
+    decided_conflicts_are_not_recorded,
+    consent_not_checked,
+    timeout_treated_as_success,
+    history_merged_as_scalar,
+    status_moves_backward,
+    key_collision_ignored,
+    unchanged_records_not_counted,
+    synced_fields_written_again,
+)
 
 
 @contextmanager
 def planted(mistake: Callable[[Patch], None]) -> Iterator[None]:
-    """The engine with one mistake in it, until the end of the block."""
+    """Apply a mistake for the duration of the `with` block."""
     undo: list[tuple[Any, str, Any]] = []
 
     def patch(owner: Any, name: str, value: Any) -> None:

@@ -1,6 +1,4 @@
-"""`make simulate ARGS=--stepped`: random histories of hand-stepped coroutines;
-a failing one is shrunk and printed.
-"""
+"""Run random stepped scenarios and shrink each failure (`make simulate ARGS=--stepped`)."""
 
 from __future__ import annotations
 
@@ -10,42 +8,55 @@ from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
-from simulation.histories import Script, Verdict, draw, play, quick_folder, shrink
+from simulation.scenarios import (
+    Scenario,
+    ScenarioResult,
+    memory_directory,
+    random_scenario,
+    run_scenario,
+    shrink,
+)
 
 
-def say(line: str) -> None:
+def report(line: str) -> None:
     sys.stdout.write(line + "\n")
     sys.stdout.flush()
 
 
-def main(first: int, seconds: float) -> int:
-    with quick_folder() as folder:
-        return _play(first, seconds, (40, 120), Path(folder))
+def main(first_seed: int, seconds: float) -> int:
+    with memory_directory() as directory:
+        return _run_scenarios(first_seed, seconds, (40, 120), Path(directory))
 
 
-def _play(first: int, seconds: float, acts: tuple[int, int], folder: Path) -> int:
+def _run_scenarios(first_seed: int, seconds: float, actions: tuple[int, int], directory: Path) -> int:
     faults: Counter[str] = Counter()
-    end, seed, steps, writes, failing = time.monotonic() + seconds, first, 0, 0, 0
-    while time.monotonic() < end:
-        script = draw(seed, *acts)
-        verdict = play(script, folder)
-        faults += verdict.faults
-        steps, writes, seed = steps + verdict.steps, writes + verdict.writes, seed + 1
-        if verdict.problems:
+    deadline, seed, steps, writes, failing = time.monotonic() + seconds, first_seed, 0, 0, 0
+    while time.monotonic() < deadline:
+        scenario = random_scenario(seed, *actions)
+        result = run_scenario(scenario, directory)
+        faults += result.faults
+        steps, writes, seed = steps + result.steps, writes + result.writes, seed + 1
+        if result.problems:
             failing += 1
-            say(told(script, verdict, lambda less: play(less, folder)))
-    say(
-        f"histories {seed - first} (seeds {first}…{seed - 1}), acts {steps}, writes {writes}, "
+            report(describe_failure(scenario, result, lambda candidate: run_scenario(candidate, directory)))
+    report(
+        f"scenarios {seed - first_seed} (seeds {first_seed}…{seed - 1}), actions {steps}, writes {writes}, "
         f"faults {sum(faults.values())} ({', '.join(f'{name} {n}' for name, n in faults.most_common())}), "
-        f"histories with problems {failing}"
+        f"scenarios with problems {failing}"
     )
     return 1 if failing else 0
 
 
-def told(script: Script, verdict: Verdict, again: Callable[[Script], Verdict]) -> str:
-    """A failing history: its seed, the fewest acts that still fail, and what happened in them."""
-    least = shrink(script, lambda less: again(less).sort == verdict.sort)
-    played = again(least)
+def describe_failure(
+    scenario: Scenario, result: ScenarioResult, rerun: Callable[[Scenario], ScenarioResult]
+) -> str:
+    """Return the seed, the trace and the violations of the shortest scenario that fails in the same way."""
+    minimal = shrink(scenario, lambda candidate: rerun(candidate).category == result.category)
+    replayed = rerun(minimal)
     return "\n".join(
-        [script.told().splitlines()[0], *played.trace, *(f"PROBLEM {one}" for one in played.problems)]
+        [
+            scenario.describe().splitlines()[0],
+            *replayed.trace,
+            *(f"PROBLEM {problem}" for problem in replayed.problems),
+        ]
     )

@@ -1,8 +1,7 @@
-"""A quiet working day on the simulated clock:
-nothing is written, and both systems are read every 5 to 15 minutes.
+"""An idle day causes no writes, and both systems are polled every 5 to 15 minutes.
 
-`make simulate ARGS=--day` plays twenty-four hours; here what runs by the second looks around once a minute as
-long as all is quiet. That changes no poll and no write, and takes a tenth of the time.
+`make simulate ARGS=--day` runs 24 hours. These tests slow the engine's per-second loops to once a minute
+while it is idle. That changes no poll or write, and is ten times faster.
 """
 
 from __future__ import annotations
@@ -18,40 +17,40 @@ import pytest
 from medmost.sync.engine import engine, outages
 from medmost.sync.inbound.poll import Poller, PollResult
 from medmost.sync.outbound import deliver
-from simulation.histories import quick_folder
-from simulation.town import Plan, Town, drawn
+from simulation.runner import Plan, Simulation, random_plan
+from simulation.stepped_scenarios import memory_directory
 
 HOUR = 3600.0
-LEAST, MOST = 300.0, 900.0
-TAKES = 30.0
-"""Seconds by which a pass may begin late: the kinds of a system are read one after the other."""
-QUIET = {"calm": 2.5, "strained": 1.5, "after": 4.0}
-"""Hours; in the second part nine calls of ten are answered 429."""
+MIN_INTERVAL, MAX_INTERVAL = 300.0, 900.0
+MAX_DELAY = 30.0
+"""The maximum delay of a polling cycle, because the kinds of a system are polled sequentially."""
+PHASE_HOURS = {"normal": 2.5, "throttled": 1.5, "after": 4.0}
+"""The duration of each phase in hours. In the second phase, 90% of the requests receive status 429."""
 
 
-class Day(Town):
-    """A busy start, then a day in which nobody enters anything."""
+class Day(Simulation):
+    """A short workload followed by a day without user actions."""
 
-    def __init__(self, plan: Plan, folder: Path, patch: pytest.MonkeyPatch) -> None:
-        super().__init__(plan, folder)
+    def __init__(self, plan: Plan, directory: Path, patch: pytest.MonkeyPatch) -> None:
+        super().__init__(plan, directory)
         self.patch = patch
         self.polls: dict[tuple[str, str], list[float]] = defaultdict(list)
-        self.parts: dict[str, tuple[float, float]] = {}
+        self.phases: dict[str, tuple[float, float]] = {}
 
-    def _quiet(self) -> list[str]:
+    def _check_idle(self) -> list[str]:
         self._slow_down()
-        self._note_polls()
-        told: list[str] = []
-        self.weather.shares = {"429": 45.0}
-        self.weather._by_call.clear()
-        for name, hours in QUIET.items():
-            self.weather.on = name == "strained"
-            began, before = self.loop.now, self.log.writes
+        self._record_polls()
+        problems: list[str] = []
+        self.faults.rates = {"429": 45.0}
+        self.faults._by_call.clear()
+        for name, hours in PHASE_HOURS.items():
+            self.faults.enabled = name == "throttled"
+            started, before = self.loop.now, self.log.writes
             self.run_for(hours * HOUR)
-            self.parts[name] = began, self.loop.now
+            self.phases[name] = started, self.loop.now
             if self.log.writes != before:
-                told.append(f"echo: {self.log.writes - before} writes while {name}")
-        return [*told, *self._judged()]
+                problems.append(f"echo: {self.log.writes - before} writes in phase {name}")
+        return [*problems, *self._check_invariants()]
 
     def _slow_down(self) -> None:
         for module, name in (
@@ -61,48 +60,54 @@ class Day(Town):
         ):
             self.patch.setattr(module, name, 60.0)
 
-    def _note_polls(self) -> None:
-        whole, town = Poller.poll_once, self
+    def _record_polls(self) -> None:
+        original, simulation = Poller.poll_once, self
 
-        async def noted(poller: Poller, kind: str, *args: Any, **named: Any) -> PollResult:
-            town.polls[poller.side.value, kind].append(town.loop.now)
-            return await whole(poller, kind, *args, **named)
+        async def recording_poll(poller: Poller, kind: str, *args: Any, **kwargs: Any) -> PollResult:
+            simulation.polls[poller.side.value, kind].append(simulation.loop.now)
+            return await original(poller, kind, *args, **kwargs)
 
-        self.patch.setattr(Poller, "poll_once", noted)
+        self.patch.setattr(Poller, "poll_once", recording_poll)
 
-    def gaps(self, name: str) -> list[list[float]]:
-        """For each list of each system: seconds between passes that began in that part of the day."""
-        began, ended = self.parts[name]
+    def poll_gaps(self, name: str) -> list[list[float]]:
+        """Return the intervals in seconds between the polling cycles of each collection during one phase."""
+        started, ended = self.phases[name]
         return [
-            [after - before for before, after in pairwise(at for at in times if began <= at <= ended)]
+            [after - before for before, after in pairwise(at for at in times if started <= at <= ended)]
             for times in self.polls.values()
         ]
 
 
 @pytest.fixture(scope="module")
 def day() -> Any:
-    plan = replace(drawn(4), acts=40, collections=("policies", "visits"), pace=(LEAST, MOST), calm=True)
-    with quick_folder() as folder, pytest.MonkeyPatch.context() as patch:
-        town = Day(plan, Path(folder), patch)
-        town.verdict = town.play()  # type: ignore[attr-defined]  # for the tests below
-        return town
+    plan = replace(
+        random_plan(4),
+        actions=40,
+        collections=("policies", "visits"),
+        poll_interval=(MIN_INTERVAL, MAX_INTERVAL),
+        fault_free=True,
+    )
+    with memory_directory() as directory, pytest.MonkeyPatch.context() as patch:
+        simulation = Day(plan, Path(directory), patch)
+        simulation.result = simulation.run()  # type: ignore[attr-defined]  # for the tests below
+        return simulation
 
 
-def test_a_quiet_day_writes_nothing(day: Any) -> None:
-    assert not day.verdict.problems
-    assert day.verdict.writes > 10
-    assert sum(ended - began for began, ended in day.parts.values()) >= 8 * HOUR
+def test_idle_day_causes_no_writes(day: Any) -> None:
+    assert not day.result.problems
+    assert day.result.writes > 10
+    assert sum(ended - started for started, ended in day.phases.values()) >= 8 * HOUR
 
 
-def test_polls_keep_their_times_all_day(day: Any) -> None:
-    every = [gap for name in QUIET for gaps in day.gaps(name) for gap in gaps]
-    assert len(every) > 200
-    assert min(every) >= LEAST
-    assert max(every) <= MOST + TAKES
-    assert max(gap for gaps in day.gaps("calm") for gap in gaps) <= LEAST * 1.1 + TAKES
+def test_poll_intervals_stay_within_limits(day: Any) -> None:
+    intervals = [gap for name in PHASE_HOURS for gaps in day.poll_gaps(name) for gap in gaps]
+    assert len(intervals) > 200
+    assert min(intervals) >= MIN_INTERVAL
+    assert max(intervals) <= MAX_INTERVAL + MAX_DELAY
+    assert max(gap for gaps in day.poll_gaps("normal") for gap in gaps) <= MIN_INTERVAL * 1.1 + MAX_DELAY
 
 
-def test_polls_stretch_under_429_and_come_back(day: Any) -> None:
-    for strained, after in zip(day.gaps("strained"), day.gaps("after"), strict=True):
-        assert max(strained) > 2 * LEAST
-        assert max(after[-24:]) <= LEAST * 1.1 + TAKES
+def test_polling_backs_off_after_429_and_recovers(day: Any) -> None:
+    for throttled, after in zip(day.poll_gaps("throttled"), day.poll_gaps("after"), strict=True):
+        assert max(throttled) > 2 * MIN_INTERVAL
+        assert max(after[-24:]) <= MIN_INTERVAL * 1.1 + MAX_DELAY

@@ -1,4 +1,4 @@
-"""Mixed-up people in the whole-engine simulation, checked against their true identities."""
+"""Patient identity errors in the whole-engine simulation, checked against the true identities."""
 
 from __future__ import annotations
 
@@ -10,40 +10,42 @@ import pytest
 
 from medmost.sync.pairs import authorization
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.histories import quick_folder
-from simulation.town import Verdict, drawn, play
-from simulation.weather import IDENTITY_EVENTS
+from simulation.faults import IDENTITY_EVENTS
+from simulation.runner import RunResult, random_plan, run_plan
+from simulation.stepped_scenarios import memory_directory
 
 
 @pytest.fixture
-def folder() -> Iterator[Path]:
-    with quick_folder() as name:
+def directory() -> Iterator[Path]:
+    with memory_directory() as name:
         yield Path(name)
 
 
-def run(folder: Path) -> Verdict:
-    return play(replace(drawn(1), sure=IDENTITY_EVENTS, quiet=60.0), folder)
+def run(directory: Path) -> RunResult:
+    return run_plan(replace(random_plan(1), forced_faults=IDENTITY_EVENTS, idle_seconds=60.0), directory)
 
 
-def test_no_record_reaches_another_person_or_leaves_without_consent(folder: Path) -> None:
-    verdict = run(folder)
-    assert not verdict.problems
-    assert all(verdict.faults[event] for event in IDENTITY_EVENTS)
-    assert verdict.synced["create"] > 40
+def test_no_record_is_sent_to_wrong_patient_or_without_consent(directory: Path) -> None:
+    result = run(directory)
+    assert not result.problems
+    assert all(result.faults[event] for event in IDENTITY_EVENTS)
+    assert result.synced["create"] > 40
 
 
 def test_links_that_are_never_reviewed_break_both_invariants(
-    folder: Path, monkeypatch: pytest.MonkeyPatch
+    directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(UnitOfWork, "_review_links", lambda *_: None)
-    assert {"wrong-patient", "no-consent"} <= {problem.partition(":")[0] for problem in run(folder).problems}
+    assert {"wrong-patient", "no-consent"} <= {
+        problem.partition(":")[0] for problem in run(directory).problems
+    }
 
 
-def test_authorization_by_any_link_is_noticed(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_authorization_by_any_link_is_detected(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     access = authorization.Access
     monkeypatch.setattr(
         authorization,
         "_access_by_link",
         lambda work, patient, _: access.ALLOWED if work.linked(patient) else access.NO_CONSENT,
     )
-    assert any(problem.startswith("no-consent") for problem in run(folder).problems)
+    assert any(problem.startswith("no-consent") for problem in run(directory).problems)

@@ -1,4 +1,4 @@
-"""The simulation has teeth: the engine with one rule switched off does not get through it."""
+"""Check that the stepped simulation fails if any one rule of the engine is disabled."""
 
 from __future__ import annotations
 
@@ -7,20 +7,23 @@ from pathlib import Path
 
 import pytest
 
-from simulation.histories import draw, play, quick_folder
 from simulation.planted import MISTAKES, Patch, planted
+from simulation.stepped_scenarios import memory_directory, random_scenario, run_scenario
 
-MOST = 400
+MAX_SEEDS = 400
 
 
 @pytest.fixture(scope="module")
-def folder() -> Iterator[Path]:
-    with quick_folder() as name:
+def directory() -> Iterator[Path]:
+    with memory_directory() as name:
         yield Path(name)
 
 
-@pytest.mark.parametrize("mistake", MISTAKES, ids=[one.__name__ for one in MISTAKES])
+@pytest.mark.parametrize("mistake", MISTAKES, ids=[mistake.__name__ for mistake in MISTAKES])
 @pytest.mark.full
-def test_a_planted_mistake_is_noticed(mistake: Callable[[Patch], None], folder: Path) -> None:
+def test_planted_mistake_is_detected(mistake: Callable[[Patch], None], directory: Path) -> None:
     with planted(mistake):
-        assert any(play(draw(seed), folder).problems for seed in range(MOST))
+        results = (run_scenario(random_scenario(seed), directory) for seed in range(MAX_SEEDS))
+        problem = next((result.problems[0] for result in results if result.problems), None)
+    assert problem is not None
+    assert not problem.startswith("raised:"), "the mistake no longer matches the code that it patches"

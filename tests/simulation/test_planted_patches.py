@@ -1,6 +1,6 @@
-"""The whole-engine simulation has teeth: each patch still applies, and a share of them is caught here.
+"""Check that every patch still applies and that the whole-engine simulation detects a sample of them.
 
-`make simulate ARGS=--planted` plants all of them.
+`make simulate ARGS=--planted` runs all patches.
 """
 
 from __future__ import annotations
@@ -10,32 +10,32 @@ from collections import Counter
 
 import pytest
 
+from simulation.patch_runner import SOURCE, detect
 from simulation.patches import AREAS, MISTAKES, Mistake
-from simulation.planting import SOURCE, catch
 
 QUICK = (
-    "writes are against whatever version",
-    "the whole record is settled by an answer",
-    "the journal names patients",
-    "the log tells what was written",
-    "an erased patient's key is kept",
+    "an update omits the expected version",
+    "a response updates the baseline of all fields",
+    "the journal contains policy numbers",
+    "the log contains record contents",
+    "an erased patient's key is retained",
 )
-"""Noticed within a seed or two; the others are `make simulate ARGS=--planted`'s."""
-SHARE = tuple(one for one in MISTAKES if one.name in QUICK)
+"""The mistakes that are detected within one or two seeds."""
+SAMPLE = tuple(mistake for mistake in MISTAKES if mistake.name in QUICK)
 
 
-def test_there_are_mistakes_of_every_sort() -> None:
-    counts = Counter(one.area for one in MISTAKES)
+def test_every_area_has_mistakes() -> None:
+    counts = Counter(mistake.area for mistake in MISTAKES)
     assert len(MISTAKES) >= 40
     assert all(counts[area] >= 8 for area in AREAS)
 
 
-@pytest.mark.parametrize("mistake", MISTAKES, ids=[one.name for one in MISTAKES])
-def test_a_planted_patch_still_fits(mistake: Mistake) -> None:
-    assert (SOURCE / mistake.file).read_text().count(mistake.right) == 1
+@pytest.mark.parametrize("mistake", MISTAKES, ids=[mistake.name for mistake in MISTAKES])
+def test_patch_still_applies(mistake: Mistake) -> None:
+    assert (SOURCE / mistake.file).read_text().count(mistake.original) == 1
 
 
-@pytest.mark.parametrize("mistake", SHARE, ids=[one.name for one in SHARE])
-def test_a_planted_patch_is_caught(mistake: Mistake) -> None:
+@pytest.mark.parametrize("mistake", SAMPLE, ids=[mistake.name for mistake in SAMPLE])
+def test_patch_is_detected(mistake: Mistake) -> None:
     first = int(os.environ.get("MEDMOST_SIMULATION_SEED") or 0)
-    assert catch(mistake, first, 12).seed is not None
+    assert detect(mistake, first, 12).seed is not None

@@ -1,7 +1,6 @@
-"""Random histories of the real engine between two systems, with people, networks and workers at their worst.
+"""Random scenarios of the stepped simulation, with concurrent edits, network failures and killed workers.
 
-`make simulate ARGS="--seconds 600"` plays fresh ones, drawn by the clock;
-`--seed N --seconds 0.1` plays one again.
+`make simulate ARGS="--stepped --seconds 600"` runs new seeds. Add `--seed N` to replay one.
 """
 
 from __future__ import annotations
@@ -12,58 +11,67 @@ from pathlib import Path
 
 import pytest
 
-from simulation.histories import draw, play, quick_folder, shrink
-from simulation.planted import absence_is_a_delete, planted
+from simulation.planted import missing_record_treated_as_deleted, planted
+from simulation.stepped_scenarios import memory_directory, random_scenario, run_scenario, shrink
 
-FIXED, FRESH, AT_ONCE = 360, 120, 30
+FIXED_SEEDS, EXTRA_SEEDS, SEEDS_PER_TEST = 360, 120, 30
 
 
 @pytest.fixture(scope="module")
-def folder() -> Iterator[Path]:
-    with quick_folder() as name:
+def directory() -> Iterator[Path]:
+    with memory_directory() as name:
         yield Path(name)
 
 
-def _story(seed: int, folder: Path) -> str:
-    script = draw(seed)
-    sort = play(script, folder).sort
-    least = shrink(script, lambda less: play(less, folder).sort == sort)
-    verdict = play(least, folder)
-    return "\n".join([f"seed {seed}", least.told(), "", *verdict.trace, *verdict.problems])
+def _describe_failure(seed: int, directory: Path) -> str:
+    scenario = random_scenario(seed)
+    category = run_scenario(scenario, directory).category
+    minimal = shrink(scenario, lambda candidate: run_scenario(candidate, directory).category == category)
+    result = run_scenario(minimal, directory)
+    return "\n".join([f"seed {seed}", minimal.describe(), "", *result.trace, *result.problems])
 
 
-@pytest.mark.parametrize("first", range(0, FIXED, AT_ONCE))
-def test_every_history_comes_to_a_right_rest(first: int, folder: Path) -> None:
-    for seed in range(first, first + AT_ONCE):
-        if play(draw(seed), folder).problems:
-            pytest.fail(_story(seed, folder))
+@pytest.mark.parametrize("first", range(0, FIXED_SEEDS, SEEDS_PER_TEST))
+def test_fixed_scenarios_converge(first: int, directory: Path) -> None:
+    for seed in range(first, first + SEEDS_PER_TEST):
+        if run_scenario(random_scenario(seed), directory).problems:
+            pytest.fail(_describe_failure(seed, directory))
 
 
-def test_other_histories_come_to_a_right_rest(folder: Path) -> None:
-    first = int(os.environ.get("MEDMOST_SIMULATION_SEED") or FIXED * 1000)
-    for seed in range(first, first + FRESH):
-        if play(draw(seed), folder).problems:
-            pytest.fail(_story(seed, folder))
+def test_scenarios_from_configurable_seed_converge(directory: Path) -> None:
+    first = int(os.environ.get("MEDMOST_SIMULATION_SEED") or FIXED_SEEDS * 1000)
+    for seed in range(first, first + EXTRA_SEEDS):
+        if run_scenario(random_scenario(seed), directory).problems:
+            pytest.fail(_describe_failure(seed, directory))
 
 
-def test_histories_are_full_of_work_and_faults(folder: Path) -> None:
-    played = [play(draw(seed), folder) for seed in range(40)]
-    met = {name for verdict in played for name in verdict.faults}
-    assert sum(verdict.writes for verdict in played) > 150
-    assert {"lost request", "lost answer", "worker died", "restart", "notice twice", "time out"} <= met
+def test_scenarios_contain_writes_and_faults(directory: Path) -> None:
+    results = [run_scenario(random_scenario(seed), directory) for seed in range(40)]
+    fault_names = {name for result in results for name in result.faults}
+    assert sum(result.writes for result in results) > 150
+    assert {
+        "lost request",
+        "lost response",
+        "worker died",
+        "restart",
+        "webhook duplicated",
+        "timeout",
+    } <= fault_names
 
 
-def test_one_seed_gives_one_history(folder: Path) -> None:
-    first, second = play(draw(11), folder), play(draw(11), folder)
+def test_same_seed_produces_same_trace(directory: Path) -> None:
+    first, second = run_scenario(random_scenario(11), directory), run_scenario(random_scenario(11), directory)
     assert first.trace == second.trace
     assert first.writes == second.writes
 
 
-def test_a_failing_history_shrinks_to_its_cause(folder: Path) -> None:
-    with planted(absence_is_a_delete):
-        seed = next(seed for seed in range(50) if play(draw(seed), folder).problems)
-        sort = play(draw(seed), folder).sort
-        least = shrink(draw(seed), lambda less: play(less, folder).sort == sort)
-        assert play(least, folder).sort == sort
-    assert len(least.acts) < 12
-    assert not play(least, folder).problems
+def test_failing_scenario_is_shrunk(directory: Path) -> None:
+    with planted(missing_record_treated_as_deleted):
+        seed = next(seed for seed in range(50) if run_scenario(random_scenario(seed), directory).problems)
+        category = run_scenario(random_scenario(seed), directory).category
+        minimal = shrink(
+            random_scenario(seed), lambda candidate: run_scenario(candidate, directory).category == category
+        )
+        assert run_scenario(minimal, directory).category == category
+    assert len(minimal.actions) < 12
+    assert not run_scenario(minimal, directory).problems

@@ -1,6 +1,6 @@
-"""The whole engine on a simulated machine between two simulated systems: nothing lost, doubled or crossed.
+"""The whole-engine simulation: no record is lost, duplicated or sent to the wrong patient.
 
-`make simulate` plays fresh seeds; `REGRESSIONS` are those that once showed a defect, kept for ever.
+`make simulate` runs new seeds. Add a seed to `REGRESSIONS` if it has revealed a bug.
 """
 
 from __future__ import annotations
@@ -11,72 +11,89 @@ from pathlib import Path
 
 import pytest
 
-from simulation.histories import quick_folder
-from simulation.town import Plan, drawn, play
+from simulation.runner import Plan, random_plan, run_plan
+from simulation.stepped_scenarios import memory_directory
 
 REGRESSIONS = (5, 11, 13, 1013)
-"""Our clock set back, and waits prolonged by it; the middle of a chain of moves; doubt at an unreadable
-source, and an error with status 200 after which somebody's edit was taken for our own value; a field renamed
-before our create of the record.
+"""Seeds that revealed bugs:
+
+- Waits were prolonged when the local clock moved backward.
+- The middle of a chain of rescheduled visits was mishandled.
+- A write stayed unconfirmed while its source was unreadable.
+- After an error with status 200, a user's edit was mistaken for medmost's own write.
+- A field was renamed before medmost created the record.
 """
-CORRECTED = (3, 4, 5)
+CORRECTION_SEEDS = (3, 4, 5)
 
 
 @pytest.fixture(scope="module")
-def folder() -> Iterator[Path]:
-    with quick_folder() as name:
+def directory() -> Iterator[Path]:
+    with memory_directory() as name:
         yield Path(name)
 
 
-def test_a_calm_day_brings_everything_level(folder: Path) -> None:
-    verdict = play(replace(drawn(3), calm=True, acts=150), folder)
-    assert not verdict.problems
-    assert sum(verdict.synced.values()) > 80
+def test_fault_free_run_converges(directory: Path) -> None:
+    result = run_plan(replace(random_plan(3), fault_free=True, actions=150), directory)
+    assert not result.problems
+    assert sum(result.synced.values()) > 80
 
 
 @pytest.mark.parametrize("seed", REGRESSIONS)
-def test_a_seed_that_failed_stays_right(seed: int, folder: Path) -> None:
-    assert not play(drawn(seed), folder).problems
+def test_regression_seed_passes(seed: int, directory: Path) -> None:
+    assert not run_plan(random_plan(seed), directory).problems
 
 
-def test_links_follow_people_to_new_policies(folder: Path) -> None:
+def test_link_follows_patient_to_new_policy(directory: Path) -> None:
     mixed = ("policies", "visits", "results")
-    verdict = play(replace(drawn(4), acts=150, collections=mixed, sure=("new policy",), surely=3.0), folder)
-    assert not verdict.problems
-    assert verdict.faults["new policy"]
-
-
-@pytest.mark.parametrize("seed", CORRECTED)
-def test_a_corrected_record_finds_its_patient(seed: int, folder: Path) -> None:
-    """A clinic moves records to their right patients, and nothing of them stays with the former ones."""
-    kinds = ("policies", ("results", "visits", "vaccinations")[seed % 3])
-    asked = 3 * ("wrong patient mended",)
-    verdict = play(
-        replace(drawn(seed), acts=150, patients=6, collections=kinds, weather=0.5, sure=asked), folder
+    result = run_plan(
+        replace(
+            random_plan(4), actions=150, collections=mixed, forced_faults=("new policy",), forced_rate=3.0
+        ),
+        directory,
     )
-    assert not verdict.problems
-    assert verdict.faults["wrong patient mended"] > 3
+    assert not result.problems
+    assert result.faults["new policy"]
 
 
-def test_one_seed_gives_one_trace(folder: Path) -> None:
-    plan: Plan = replace(drawn(2), acts=80)
-    first, second = play(plan, folder), play(plan, folder)
+@pytest.mark.parametrize("seed", CORRECTION_SEEDS)
+def test_reassigned_record_reaches_correct_patient(seed: int, directory: Path) -> None:
+    """If a clinic reassigns a record, no copy remains with the previous patient."""
+    kinds = ("policies", ("results", "visits", "vaccinations")[seed % 3])
+    forced = 3 * ("patient corrected",)
+    result = run_plan(
+        replace(
+            random_plan(seed),
+            actions=150,
+            patients=6,
+            collections=kinds,
+            fault_level=0.5,
+            forced_faults=forced,
+        ),
+        directory,
+    )
+    assert not result.problems
+    assert result.faults["patient corrected"] > 3
+
+
+def test_same_seed_produces_same_trace(directory: Path) -> None:
+    plan: Plan = replace(random_plan(2), actions=80)
+    first, second = run_plan(plan, directory), run_plan(plan, directory)
     assert first.digest == second.digest
     assert first.steps == second.steps
 
 
-def test_the_oracle_knows_nothing_of_medmost() -> None:
+def test_oracle_does_not_import_medmost() -> None:
     for name in (
         "identity_oracle",
-        "judge",
-        "keeping",
-        "log",
-        "manners",
-        "model",
-        "moving",
-        "dialects",
-        "papers",
-        "weather",
+        "invariants",
+        "storage_invariants",
+        "effect_log",
+        "request_invariants",
+        "system_model",
+        "reschedule_invariants",
+        "system_apis",
+        "documents",
+        "faults",
     ):
         text = (Path(__file__).parent / f"{name}.py").read_text()
         assert "medmost." not in "\n".join(

@@ -21,8 +21,8 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.portals import Flavour, Hook
-from simulation.world import CIPHER, Task, World
+from simulation.stepped_systems import Behavior, Webhook
+from simulation.stepped_world import CIPHER, Task, World
 from support.console.conflicts import listed_conflicts
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -37,14 +37,14 @@ class Bench(World):
     """A simulated world with helpers for these tests. They act on one policy unless stated otherwise."""
 
     def enter(self, side: Side, number: str = NUMBER) -> str:
-        fields = self.people.fresh("policy", number)
-        return self.portals[side].put("policy", self.people.document("policy", side, fields))
+        fields = self.users.new_fields("policy", number)
+        return self.systems[side].put("policy", self.users.document("policy", side, fields))
 
     def edit(self, side: Side, ref: str, name: str, value: str) -> None:
-        self.portals[side].edit("policy", ref, **{NAMES[side][name]: value})
+        self.systems[side].edit("policy", ref, **{NAMES[side][name]: value})
 
     def shown(self, side: Side, ref: str | None = None) -> Doc:
-        portal = self.portals[side]
+        portal = self.systems[side]
         return portal.doc("policy", ref or portal.refs("policy")[0])
 
     def sees(self, *sides: Side) -> None:
@@ -57,7 +57,7 @@ class Bench(World):
 
     def hears(self, seen: Observation) -> None:
         """Ingest a single observation, regardless of its age."""
-        self.database.do(
+        self.database.write_sync(
             lambda tx: ingest_mapped(tx, self.context, [self.context.map_observation(seen)], act="test")
         )
 
@@ -74,7 +74,7 @@ class Bench(World):
 
     def ends(self, task: Task) -> None:
         self.finish(task)
-        self.settle()
+        self.commit_results()
 
     def settles(self, rounds: int = 30) -> None:
         for _ in range(rounds):
@@ -89,10 +89,10 @@ class Bench(World):
         self.enter(G)
         self.settles(3)
         assert [row.state for row in self.rows()] == ["level"]
-        return self.portals[G].refs("policy")[0], self.portals[E].refs("policy")[0]
+        return self.systems[G].refs("policy")[0], self.systems[E].refs("policy")[0]
 
     def rows(self) -> list[PairRow]:
-        found = self.database.look(lambda tx: pairs.by_ids(tx, CIPHER, range(1, 20)))
+        found = self.database.read_sync(lambda tx: pairs.by_ids(tx, CIPHER, range(1, 20)))
         return [row for row in found.values() if not row.pair.closed]
 
     @property
@@ -101,13 +101,13 @@ class Bench(World):
         return item
 
     def creates(self, side: Side) -> list[str]:
-        return [item.ref for item in self.portals[side].written("policy") if item.op == "create"]
+        return [item.ref for item in self.systems[side].written("policy") if item.op == "create"]
 
     def due(self) -> list[tuple[Any, ...]]:
-        return self.database.look(lambda tx: tx.execute("SELECT side, state FROM delivery").fetchall())
+        return self.database.read_sync(lambda tx: tx.execute("SELECT side, state FROM delivery").fetchall())
 
     def open(self) -> list[str]:
-        return [item.field for item in self.database.look(lambda tx: listed_conflicts(tx, CIPHER))]
+        return [item.field for item in self.database.read_sync(lambda tx: listed_conflicts(tx, CIPHER))]
 
 
 @pytest.fixture
@@ -116,7 +116,7 @@ def built(tmp_path: Path) -> Iterator[Callable[..., Bench]]:
     benches: list[Bench] = []
 
     def build(**flavour: bool) -> Bench:
-        benches.append(Bench(tmp_path, Flavour(**flavour)))
+        benches.append(Bench(tmp_path, Behavior(**flavour)))
         return benches[-1]
 
     yield build
@@ -132,14 +132,14 @@ def bench(built: Callable[..., Bench]) -> Bench:
 @pytest.fixture
 def forgetful(built: Callable[..., Bench]) -> Bench:
     """Return a bench whose systems ignore idempotency keys."""
-    return built(remembers=False)
+    return built(stores_idempotency_keys=False)
 
 
 # ---------------------------------------------------------------- version order
 def test_older_version_never_replaces_newer(bench: Bench) -> None:
     """rule: newer-versions-only"""
     g, _ = bench.level()
-    old = bench.portals[G].seen("policy", g)
+    old = bench.systems[G].seen("policy", g)
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     bench.hears(old)
@@ -148,7 +148,7 @@ def test_older_version_never_replaces_newer(bench: Bench) -> None:
 
 def test_version_order_does_not_depend_on_timestamp(bench: Bench) -> None:
     g, _ = bench.level()
-    newer = msgspec.structs.replace(bench.portals[G].seen("policy", g), version=9, stamp=None)
+    newer = msgspec.structs.replace(bench.systems[G].seen("policy", g), version=9, stamp=None)
     bench.hears(newer)
     assert bench.row.pair.gosuslugi.version == 9
 
@@ -161,7 +161,7 @@ def test_record_is_found_by_origin_id(forgetful: Bench) -> None:
     task = forgetful.begins(E)
     forgetful.to(task, "write", before=False)
     forgetful.drop(task, leaves=False)
-    (ref,) = forgetful.portals[E].refs("policy")
+    (ref,) = forgetful.systems[E].refs("policy")
     forgetful.edit(E, ref, "key", "7756410834100003")
     forgetful.sees(E)
     assert forgetful.row.pair.emias.ref == ref
@@ -188,7 +188,7 @@ def test_record_is_found_by_sent_key(bench: Bench) -> None:
 def test_new_record_replaces_deleted_record(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     _, e = bench.level()
-    bench.portals[E].remove("policy", e)
+    bench.systems[E].remove("policy", e)
     again = bench.enter(E)
     bench.sees(E)
     assert bench.row.pair.emias.ref == again
@@ -197,7 +197,7 @@ def test_new_record_replaces_deleted_record(bench: Bench) -> None:
 def test_second_record_with_same_origin_id_holds_pair(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     _, e = bench.level()
-    duplicate = msgspec.structs.replace(bench.portals[E].seen("policy", e), ref="another")
+    duplicate = msgspec.structs.replace(bench.systems[E].seen("policy", e), ref="another")
     bench.hears(duplicate)
     assert bench.row.state == "ambiguous"
 
@@ -208,7 +208,7 @@ def test_second_record_with_live_key_is_held(bench: Bench) -> None:
     bench.enter(G)
     bench.settles(2)
     assert sorted(row.state for row in bench.rows()) == ["ambiguous", "level"]
-    assert len(bench.portals[E].refs("policy")) == 1
+    assert len(bench.systems[E].refs("policy")) == 1
 
 
 def test_record_with_unchanged_key_needs_no_key_lookup(bench: Bench) -> None:
@@ -226,13 +226,13 @@ def test_record_with_unchanged_key_needs_no_key_lookup(bench: Bench) -> None:
         ingest_mapped(
             tx,
             bench.context,
-            [bench.context.map_observation(bench.portals[G].seen("policy", ref))],
+            [bench.context.map_observation(bench.systems[G].seen("policy", ref))],
             act="poll",
         )
         tx.set_trace_callback(None)
 
     for ref in (known, bench.enter(G, "7756410834100001")):
-        bench.database.do(partial(absorb, ref=ref))
+        bench.database.write_sync(partial(absorb, ref=ref))
     assert [any("key_index IN" in item for item in queries) for queries in traced] == [False, True]
 
 
@@ -241,7 +241,7 @@ def test_key_collision_holds_both_pairs(bench: Bench) -> None:
     bench.level()
     bench.enter(E, "7756410834100001")
     bench.settles(3)
-    second = bench.portals[E].refs("policy")[1]
+    second = bench.systems[E].refs("policy")[1]
     bench.edit(E, second, "key", NUMBER)
     bench.settles(2)
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
@@ -252,13 +252,13 @@ def test_halves_matched_during_unconfirmed_create_are_merged_if_unapplied(bench:
 
     See rule: one-pair-per-record.
     """
-    fields = bench.people.fresh("policy", NUMBER)
-    bench.portals[G].put("policy", bench.people.document("policy", G, fields))
+    fields = bench.users.new_fields("policy", NUMBER)
+    bench.systems[G].put("policy", bench.users.document("policy", G, fields))
     bench.sees()
     bench.step(bench.begins(E), Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     wrong = fields | {"policy_number": "7756410834100001"}
-    e = bench.portals[E].put("policy", bench.people.document("policy", E, wrong))
+    e = bench.systems[E].put("policy", bench.users.document("policy", E, wrong))
     bench.sees(E)
     bench.edit(E, e, "key", NUMBER)
     bench.sees(E)
@@ -272,50 +272,50 @@ def test_visit_halves_are_merged_even_if_one_was_canceled(bench: Bench) -> None:
     """A canceled visit has released its slot but is still matched by it (rule: one-pair-per-record)."""
 
     def edit(side: Side, ref: str, **fields: str) -> None:
-        portal = bench.portals[side]
+        portal = bench.systems[side]
         portal.put(
             "visit", bench.context.mappings["visit"].write(side, fields, portal.doc("visit", ref)), ref
         )
         bench.sees_all("visit")
 
-    fields = bench.people.fresh("visit", NUMBER)
-    g = bench.portals[G].put("visit", bench.people.document("visit", G, fields))
+    fields = bench.users.new_fields("visit", NUMBER)
+    g = bench.systems[G].put("visit", bench.users.document("visit", G, fields))
     bench.sees_all("visit")
     bench.step(bench.begins(E), Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     wrong = fields | {"starts_at": "2026-12-01T07:00:00+03:00"}
-    e = bench.portals[E].put("visit", bench.people.document("visit", E, wrong))
+    e = bench.systems[E].put("visit", bench.users.document("visit", E, wrong))
     bench.sees_all("visit")
     edit(E, e, starts_at=fields["starts_at"])
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
     edit(G, g, status="cancelled")
     bench.settles(4)
     assert (bench.row.pair.gosuslugi.ref, bench.row.pair.emias.ref, bench.row.pair.hold) == (g, e, None)
-    assert [bench.portals[side].refs("visit") for side in BOTH] == [[g], [e]]
+    assert [bench.systems[side].refs("visit") for side in BOTH] == [[g], [e]]
 
 
 def test_moved_visit_is_found_by_previous_record_on_same_page(bench: Bench) -> None:
     """The previous record is unchanged, but it still identifies the pair."""
-    fields = bench.people.fresh("visit", NUMBER)
-    bench.portals[G].put("visit", bench.people.document("visit", G, fields))
+    fields = bench.users.new_fields("visit", NUMBER)
+    bench.systems[G].put("visit", bench.users.document("visit", G, fields))
     for _ in range(2):
         bench.sees_all("visit")
         for task in [item for side in BOTH for item in bench.deliver(side)]:
             bench.ends(task)
-    (previous,) = bench.portals[E].refs("visit")
-    moved = bench.people.document("visit", E, fields | bench.people.hour()) | {"movedFrom": previous}
-    later = bench.portals[E].put("visit", moved)
-    page = [bench.context.map_observation(bench.portals[E].seen("visit", ref)) for ref in (previous, later)]
-    bench.database.do(lambda tx: ingest_mapped(tx, bench.context, page, act="poll"))
+    (previous,) = bench.systems[E].refs("visit")
+    moved = bench.users.document("visit", E, fields | bench.users.time_slot()) | {"movedFrom": previous}
+    later = bench.systems[E].put("visit", moved)
+    page = [bench.context.map_observation(bench.systems[E].seen("visit", ref)) for ref in (previous, later)]
+    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, act="poll"))
     assert bench.row.pair.emias.ref == later
 
 
 def test_tombstone_of_unknown_record_is_stored(bench: Bench) -> None:
     """rule: tombstones-stay"""
     g = bench.enter(G)
-    old = bench.portals[G].seen("policy", g)
-    bench.portals[G].remove("policy", g)
-    bench.hears(bench.portals[G].seen("policy", g))
+    old = bench.systems[G].seen("policy", g)
+    bench.systems[G].remove("policy", g)
+    bench.hears(bench.systems[G].seen("policy", g))
     bench.hears(old)
     assert bench.rows() == []
 
@@ -330,10 +330,10 @@ def test_tombstone_with_origin_id_belongs_to_its_pair(forgetful: Bench) -> None:
     task = forgetful.begins(E)
     forgetful.to(task, "write", before=False)
     forgetful.drop(task, leaves=False)
-    (ref,) = forgetful.portals[E].refs("policy")
-    forgetful.portals[E].remove("policy", ref)
+    (ref,) = forgetful.systems[E].refs("policy")
+    forgetful.systems[E].remove("policy", ref)
     forgetful.settles(4)
-    assert [forgetful.portals[side].refs("policy") for side in BOTH] == [[], []]
+    assert [forgetful.systems[side].refs("policy") for side in BOTH] == [[], []]
     assert forgetful.creates(E) == [ref]
 
 
@@ -361,16 +361,16 @@ def test_rotated_keys_do_not_mix_up_records(bench: Bench, side: Side) -> None:
 def _deleted_policy(bench: Bench) -> tuple[str, str]:
     """Synchronize a record, then delete it so that it is gone from both systems."""
     g, e = bench.level()
-    bench.portals[G].remove("policy", g)
+    bench.systems[G].remove("policy", g)
     bench.settles(3)
-    assert (bench.rows(), bench.portals[E].refs("policy")) == ([], [])
+    assert (bench.rows(), bench.systems[E].refs("policy")) == ([], [])
     return g, e
 
 
 def _reenter(bench: Bench, side: Side, ref: str) -> None:
     """Enter the record again with its previous ID and the next version."""
-    doc = bench.people.document("policy", side, bench.people.fresh("policy", NUMBER))
-    bench.portals[side].put("policy", doc, ref=ref)
+    doc = bench.users.document("policy", side, bench.users.new_fields("policy", NUMBER))
+    bench.systems[side].put("policy", doc, ref=ref)
 
 
 def test_reused_id_starts_new_pair(bench: Bench) -> None:
@@ -379,7 +379,7 @@ def test_reused_id_starts_new_pair(bench: Bench) -> None:
     _reenter(bench, G, g)
     bench.settles(3)
     assert [(row.state, row.pair.gosuslugi.ref) for row in bench.rows()] == [("level", g)]
-    assert len(bench.portals[E].refs("policy")) == 1
+    assert len(bench.systems[E].refs("policy")) == 1
 
 
 def test_both_reused_ids_form_one_new_pair(bench: Bench) -> None:
@@ -408,7 +408,7 @@ def test_response_may_return_previous_id(bench: Bench) -> None:
     bench.sees(G)
     task = bench.begins(E)
     bench.to(task, "write", before=True)
-    bench.portals[E]._new_ref = lambda *_: e  # type: ignore[method-assign]  # reuse the ID
+    bench.systems[E]._new_ref = lambda *_: e  # type: ignore[method-assign]  # reuse the ID
     bench.ends(task)
     assert (bench.row.state, bench.row.pair.emias.ref) == ("level", e)
 
@@ -416,13 +416,13 @@ def test_response_may_return_previous_id(bench: Bench) -> None:
 def test_deleted_record_is_not_restored(bench: Bench) -> None:
     """An old page, a repeated tombstone or a late webhook does not restore it (rule: tombstones-stay)."""
     g, _ = bench.level()
-    alive = bench.portals[G].seen("policy", g)
-    bench.portals[G].remove("policy", g)
+    alive = bench.systems[G].seen("policy", g)
+    bench.systems[G].remove("policy", g)
     bench.settles(3)
-    for seen in (alive, bench.portals[G].seen("policy", g), alive):
+    for seen in (alive, bench.systems[G].seen("policy", g), alive):
         bench.hears(seen)
     stale = {"id": g, "version": alive.version, "record": alive.doc}
-    bench.finish(bench.notice(Hook("late", G, "policy", stale)))
+    bench.finish(bench.receive_webhook(Webhook("late", G, "policy", stale)))
     assert bench.rows() == []
 
 
@@ -430,18 +430,18 @@ def test_webhook_for_previous_id_triggers_read(bench: Bench) -> None:
     """The record in the webhook was reentered and then deleted again (rule: notice-says-where)."""
     g, _ = _deleted_policy(bench)
     _reenter(bench, G, g)
-    shown = {"id": g, "version": bench.portals[G].seen("policy", g).version, "record": bench.shown(G, g)}
-    bench.portals[G].remove("policy", g)
-    bench.finish(bench.notice(Hook("quick", G, "policy", shown)))
+    shown = {"id": g, "version": bench.systems[G].seen("policy", g).version, "record": bench.shown(G, g)}
+    bench.systems[G].remove("policy", g)
+    bench.finish(bench.receive_webhook(Webhook("quick", G, "policy", shown)))
     assert bench.rows() == []
 
 
 def test_webhook_for_unknown_record_triggers_read(bench: Bench) -> None:
     """The webhook body may be older than the current record (rule: notice-says-where)."""
     g = bench.enter(G)
-    stale = bench.portals[G].seen("policy", g).doc
-    bench.portals[G].remove("policy", g)
-    bench.finish(bench.notice(Hook("one", G, "policy", {"id": g, "version": 1, "record": stale})))
+    stale = bench.systems[G].seen("policy", g).doc
+    bench.systems[G].remove("policy", g)
+    bench.finish(bench.receive_webhook(Webhook("one", G, "policy", {"id": g, "version": 1, "record": stale})))
     assert bench.rows() == []
 
 
@@ -488,7 +488,7 @@ def test_worker_checks_lease_before_sending(bench: Bench) -> None:
     bench.to(task, "find", before=False)
     bench.clock.at += bench.context.lease
     bench.ends(task)
-    assert bench.portals[E].refs("policy") == []
+    assert bench.systems[E].refs("policy") == []
 
 
 def test_request_never_outlives_its_lease(bench: Bench) -> None:
@@ -496,11 +496,11 @@ def test_request_never_outlives_its_lease(bench: Bench) -> None:
     bench.enter(G)
     bench.sees()
     task = bench.begins(E)
-    assert task.flight is not None
-    assert task.flight.lease_until + bench.context.deadline <= bench.clock.at + bench.context.lease
+    assert task.request is not None
+    assert task.request.lease_until + bench.context.deadline <= bench.clock.at + bench.context.lease
     sent = bench.row.pair.emias.sent
     assert sent is not None
-    assert task.flight.lease_until + bench.context.deadline <= sent.until
+    assert task.request.lease_until + bench.context.deadline <= sent.until
 
 
 def test_first_create_searches_for_existing_record(bench: Bench) -> None:
@@ -532,11 +532,11 @@ def test_only_sent_values_update_baseline(bench: Bench) -> None:
 
 def test_each_side_retains_its_own_formatting(built: Callable[..., Bench]) -> None:
     """A system that uppercases all text does not cause an update loop."""
-    bench = built(shouts=True)
+    bench = built(uppercases=True)
     g, e = bench.level()
-    before = [len(bench.portals[side].effects) for side in BOTH]
+    before = [len(bench.systems[side].effects) for side in BOTH]
     bench.settles(3)
-    assert before == [len(bench.portals[side].effects) for side in BOTH]
+    assert before == [len(bench.systems[side].effects) for side in BOTH]
     assert (
         bench.shown(E, e)["lastName"] == bench.shown(G, g)["Фамилия"].upper() != bench.shown(G, g)["Фамилия"]
     )
@@ -583,7 +583,7 @@ def test_echo_of_own_write_is_not_a_change(bench: Bench) -> None:
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.settles(4)
-    assert [len(bench.portals[side].written()) for side in BOTH] == [0, 2]
+    assert [len(bench.systems[side].written()) for side in BOTH] == [0, 2]
 
 
 # ---------------------------------------------------------------- unconfirmed writes
@@ -594,10 +594,10 @@ def test_lost_request_is_detected_and_retried(bench: Bench) -> None:
     bench.sees(G)
     task = bench.begins(E)
     bench.step(task, Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     bench.settles(4)
     assert bench.shown(E, e)["phone"] == "+79101111111"
-    assert len(bench.portals[E].written()) == 2
+    assert len(bench.systems[E].written()) == 2
 
 
 def test_write_with_lost_response_is_confirmed(bench: Bench) -> None:
@@ -608,9 +608,9 @@ def test_write_with_lost_response_is_confirmed(bench: Bench) -> None:
     task = bench.begins(E)
     bench.to(task, "write", before=False)
     bench.step(task, Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     bench.settles(4)
-    assert len(bench.portals[E].written()) == 2
+    assert len(bench.systems[E].written()) == 2
     assert bench.row.state == "level"
 
 
@@ -622,7 +622,7 @@ def test_unconfirmed_field_waits_for_read_back(bench: Bench) -> None:
     task = bench.begins(E)
     bench.to(task, "write", before=False)
     bench.step(task, Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     bench.edit(G, g, "name", "Петрова")
     bench.sees(G)
     assert bench.open() == []
@@ -639,7 +639,7 @@ def test_third_value_after_unconfirmed_write_is_a_conflict(bench: Bench) -> None
     bench.to(task, "write", before=False)
     bench.edit(E, e, "name", "Петрова")
     bench.step(task, Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     bench.settles(4)
     assert bench.open() == ["last_name"]
     assert [bench.shown(G, g)["Фамилия"], bench.shown(E, e)["lastName"]] == ["Иванова", "Петрова"]
@@ -652,7 +652,7 @@ def test_abandoned_write_is_detected_if_applied_late(bench: Bench) -> None:
     bench.sees(G)
     task = bench.begins(E)
     bench.step(task, Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     bench.clock.at += 60
     bench.ends(*bench.deliver(E))
     assert bench.row.pair.emias.late == {"last_name": ["Иванова"]}
@@ -671,17 +671,17 @@ def test_unconfirmed_create_is_repeated_exactly(forgetful: Bench) -> None:
     g = forgetful.enter(G)
     forgetful.sees()
     task = forgetful.begins(E)
-    first = task.flight
+    first = task.request
     forgetful.to(task, "write", before=True)
     forgetful.step(task, Transient(*LOST))
-    forgetful.settle()
+    forgetful.commit_results()
     forgetful.edit(G, g, "phone", "+7(910)1111111")
     forgetful.sees(G)
     forgetful.clock.at += 60
     (task,) = forgetful.deliver(E)
     assert first is not None
-    assert task.flight is not None
-    assert (task.flight.key, task.flight.origin, task.flight.doc) == (first.key, first.origin, first.doc)
+    assert task.request is not None
+    assert (task.request.key, task.request.origin, task.request.doc) == (first.key, first.origin, first.doc)
     forgetful.ends(task)
     forgetful.settles(3)
     assert forgetful.shown(E)["phone"] == "+79101111111"
@@ -701,9 +701,9 @@ def test_abandoned_create_applied_late_undoes_no_edit(built: Callable[..., Bench
     apply_late = task.at.arrive
     assert apply_late is not None
     bench.step(task, Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     bench.clock.at += 5
-    bench.portals[E].refuses("policy", times=1)
+    bench.systems[E].refuses("policy", times=1)
     bench.ends(*bench.deliver(E))
     bench.edit(G, g, "name", "Петрова")
     bench.sees(G)
@@ -720,9 +720,9 @@ def test_retried_create_searches_first(forgetful: Bench) -> None:
     task = forgetful.begins(E)
     forgetful.to(task, "write", before=False)
     forgetful.step(task, Transient(*LOST))
-    forgetful.settle()
+    forgetful.commit_results()
     forgetful.settles(4)
-    assert len(forgetful.portals[E].refs("policy")) == 1
+    assert len(forgetful.systems[E].refs("policy")) == 1
     assert forgetful.row.state == "level"
 
 
@@ -735,7 +735,7 @@ def test_search_never_adopts_record_of_another_pair(bench: Bench) -> None:
     bench.sees(G)
     other = next(row.pair.id for row in bench.rows() if row.pair.gosuslugi.ref != g)
     for task in bench.deliver(E):
-        if task.flight and task.flight.pair == other:
+        if task.request and task.request.pair == other:
             bench.ends(task)
     assert bench.creates(E) == [e]
     bench.settles(6)
@@ -750,14 +750,14 @@ def test_recreated_record_is_a_new_incarnation(bench: Bench) -> None:
     """
     bench.enter(G)
     bench.settles(3)
-    (e,) = bench.portals[E].refs("policy")
-    bench.portals[E].remove("policy", e)
-    bench.edit(G, bench.portals[G].refs("policy")[0], "phone", "+7(910)1111111")
+    (e,) = bench.systems[E].refs("policy")
+    bench.systems[E].remove("policy", e)
+    bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)1111111")
     bench.settles(2)
     assert bench.open() == ["*"]
-    bench.decide(0, G)
+    bench.resolve_conflict(0, G)
     bench.settles(3)
-    marks = {item.origin for item in bench.portals[E]._of("policy").values()}
+    marks = {item.origin for item in bench.systems[E]._of("policy").values()}
     assert len(marks) == 2
     assert bench.row.state == "level"
 
@@ -777,14 +777,14 @@ def test_observed_record_is_not_created_again(forgetful: Bench) -> None:
 
 def test_created_visit_canceled_unobserved_is_not_created_again(forgetful: Bench) -> None:
     """The origin ID identifies the visit although it has released its slot (rule: look-before-repeat)."""
-    portal, mapping = forgetful.portals[E], forgetful.context.mappings["visit"]
-    fields = forgetful.people.fresh("visit", NUMBER)
-    forgetful.portals[G].put("visit", forgetful.people.document("visit", G, fields))
+    portal, mapping = forgetful.systems[E], forgetful.context.mappings["visit"]
+    fields = forgetful.people.new_fields("visit", NUMBER)
+    forgetful.systems[G].put("visit", forgetful.people.document("visit", G, fields))
     forgetful.sees_all("visit")
     task = forgetful.begins(E)
     forgetful.to(task, "write", before=False)
     forgetful.step(task, Transient(*LOST))
-    forgetful.settle()
+    forgetful.commit_results()
     (ref,) = portal.refs("visit")
     portal.put("visit", mapping.write(E, {"status": "cancelled"}, portal.doc("visit", ref)), ref)
     for _ in range(3):
@@ -797,14 +797,14 @@ def test_created_visit_canceled_unobserved_is_not_created_again(forgetful: Bench
 
 def test_replayed_create_may_return_current_record(built: Callable[..., Bench]) -> None:
     """The replayed response contains a user's edit, which must not be lost (rule: unanswered-until-seen)."""
-    bench = built(replays_present=True)
+    bench = built(replays_current_state=True)
     bench.enter(G)
     bench.sees()
     task = bench.begins(E)
     bench.to(task, "write", before=False)
-    (e,) = bench.portals[E].refs("policy")
+    (e,) = bench.systems[E].refs("policy")
     bench.step(task, Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     bench.edit(E, e, "phone", "+79103333333")
     bench.edit(E, e, "name", "Петрова")
     bench.settles(5)
@@ -840,11 +840,11 @@ def test_rejected_create_searches_again(built: Callable[..., Bench]) -> None:
 
 def test_rejection_persists_until_a_side_changes(bench: Bench) -> None:
     g = bench.enter(G)
-    bench.portals[E].refuses("policy", "SIM_INVALID_FIELD", "нет")
+    bench.systems[E].refuses("policy", "SIM_INVALID_FIELD", "нет")
     bench.settles(3)
     assert bench.row.state == "refused"
     assert bench.due() == []
-    bench.portals[E].takes_everything()
+    bench.systems[E].takes_everything()
     bench.settles(2)
     assert bench.row.state == "refused"
     bench.edit(G, g, "phone", "+7(910)1111111")
@@ -853,13 +853,13 @@ def test_rejection_persists_until_a_side_changes(bench: Bench) -> None:
 
 
 def test_accepted_write_completes_when_observed(built: Callable[..., Bench]) -> None:
-    bench = built(accepts_later=True)
+    bench = built(async_writes=True)
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     bench.ends(bench.begins(E))
     assert bench.due() == [("emias", "awaiting_answer")]
-    bench.air.jobs.pop().make()
+    bench.pending.jobs.pop().apply()
     bench.sees(E)
     assert bench.due() == []
     assert bench.row.state == "level"
@@ -867,13 +867,13 @@ def test_accepted_write_completes_when_observed(built: Callable[..., Bench]) -> 
 
 def test_accepted_write_may_already_be_observed(built: Callable[..., Bench]) -> None:
     """rule: look-before-repeat"""
-    bench = built(accepts_later=True)
+    bench = built(async_writes=True)
     g, _ = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     task = bench.begins(E)
     bench.to(task, "write", before=False)
-    bench.air.jobs.pop().make()
+    bench.pending.jobs.pop().apply()
     bench.sees(E)
     bench.ends(task)
     assert bench.due() == []
@@ -881,16 +881,16 @@ def test_accepted_write_may_already_be_observed(built: Callable[..., Bench]) -> 
 
 
 def test_accepted_write_that_is_never_applied_is_retried(built: Callable[..., Bench]) -> None:
-    bench = built(accepts_later=True)
+    bench = built(async_writes=True)
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     bench.ends(bench.begins(E))
-    bench.air.jobs.clear()
+    bench.pending.jobs.clear()
     bench.clock.at += 3601
     bench.ends(*bench.deliver(E))
     bench.ends(*bench.deliver(E))
-    bench.air.jobs.pop().make()
+    bench.pending.jobs.pop().apply()
     bench.sees(E)
     assert bench.shown(E, e)["phone"] == "+79101111111"
 
@@ -899,7 +899,7 @@ def test_accepted_write_that_is_never_applied_is_retried(built: Callable[..., Be
 def test_own_delete_is_not_treated_as_user_delete(bench: Bench) -> None:
     """The source reappears during the delete, so the copy is recreated (rule: own-delete-is-nobodys)."""
     g, e = bench.level()
-    bench.portals[G].remove("policy", g)
+    bench.systems[G].remove("policy", g)
     bench.sees(G)
     task = bench.begins(E)
     bench.to(task, "delete", before=False)
@@ -908,16 +908,16 @@ def test_own_delete_is_not_treated_as_user_delete(bench: Bench) -> None:
     bench.ends(task)
     bench.settles(3)
     assert bench.open() == []
-    assert bench.creates(E) == [e, bench.portals[E].refs("policy")[0]]
+    assert bench.creates(E) == [e, bench.systems[E].refs("policy")[0]]
 
 
 def test_concurrent_delete_and_edit_conflict(bench: Bench) -> None:
     g, e = bench.level()
-    bench.portals[G].remove("policy", g)
+    bench.systems[G].remove("policy", g)
     bench.edit(E, e, "name", "Петрова")
     bench.settles(3)
     assert bench.open() == ["*"]
-    assert bench.portals[E].refs("policy") == [e]
+    assert bench.systems[E].refs("policy") == [e]
 
 
 def test_later_change_cancels_decision(bench: Bench) -> None:
@@ -926,7 +926,7 @@ def test_later_change_cancels_decision(bench: Bench) -> None:
     bench.edit(E, e, "name", "Петрова")
     bench.settles(2)
     assert bench.open() == ["last_name"]
-    bench.decide(0, G)
+    bench.resolve_conflict(0, G)
     bench.edit(E, e, "name", "Сидорова")
     bench.settles(3)
     assert bench.shown(G, g)["Фамилия"] == "Сидорова"
@@ -939,13 +939,13 @@ def test_absence_is_never_a_delete(bench: Bench) -> None:
     bench.sees(G)
     task = bench.begins(E)
     bench.step(task, Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     bench.clock.at += 60
-    removed = bench.portals[E]._of("policy").pop(e)
+    removed = bench.systems[E]._of("policy").pop(e)
     bench.ends(*bench.deliver(E))
     assert bench.row.pair.emias.presence == "here"
-    assert bench.portals[G].refs("policy") == [g]
-    bench.portals[E]._of("policy")[e] = removed
+    assert bench.systems[G].refs("policy") == [g]
+    bench.systems[E]._of("policy")[e] = removed
     bench.clock.at += 60
     bench.settles(3)
     assert bench.shown(E, e)["phone"] == "+79101111111"
@@ -962,15 +962,15 @@ def test_rejection_is_reported_after_transaction_retry(bench: Bench, monkeypatch
     bench.sees(G)
     task = bench.begins(E)
     bench.step(task, Refused("MM-SYS-REFUSED", "не принят", "refused", said="PHONE", reason="taken"))
-    results = list(bench.landed)
+    results = list(bench.results)
     with monkeypatch.context() as once:
         once.setattr(UnitOfWork, "commit", cut_off)
         with pytest.raises(CutOffError):
-            bench.settle()
-    bench.landed = results
-    bench.settle()
+            bench.commit_results()
+    bench.results = results
+    bench.commit_results()
     assert bench.row.state == "refused"
-    assert bench.database.look(lambda tx: tx.execute("SELECT event, code FROM event").fetchall()) == [
+    assert bench.database.read_sync(lambda tx: tx.execute("SELECT event, code FROM event").fetchall()) == [
         ("refused", "PHONE")
     ]
 

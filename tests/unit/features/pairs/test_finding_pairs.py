@@ -16,9 +16,9 @@ from medmost.domain.record import BOTH, Observation, Side
 from medmost.store.records.links import patient_index
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.people import STRANGER
-from simulation.portals import Flavour
-from simulation.world import CIPHER
+from simulation.stepped_systems import Behavior
+from simulation.stepped_users import UNLINKED_PATIENT
+from simulation.stepped_world import CIPHER
 from unit.sync.test_exchange_rules import LOST, NUMBER, Bench, E, G
 
 OTHER_NUMBERS = ("7756410834100001", "7756410834100002")
@@ -26,15 +26,15 @@ OTHER_NUMBERS = ("7756410834100001", "7756410834100002")
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    test_bench = Bench(tmp_path, Flavour())
+    test_bench = Bench(tmp_path, Behavior())
     yield test_bench
     test_bench.close()
 
 
 def visit(bench: Bench, side: Side, ref: str, **fields: Any) -> Observation:
     """Return an observation of a visit. By default, all visits share a patient, a doctor and a time."""
-    defaults = bench.__dict__.setdefault("visit_fields", bench.people.fresh("visit", NUMBER))
-    doc = bench.people.document("visit", side, defaults | fields)
+    defaults = bench.__dict__.setdefault("visit_fields", bench.users.new_fields("visit", NUMBER))
+    doc = bench.users.document("visit", side, defaults | fields)
     return Observation(side=side, kind="visit", ref=ref, version=1, doc=doc)
 
 
@@ -45,8 +45,8 @@ def refs(bench: Bench) -> list[tuple[str | None, str | None]]:
 # ---------------------------------------------------------------- origin IDs
 def test_copy_restored_with_a_new_id_and_number_is_matched_by_origin_id(bench: Bench) -> None:
     g, e = bench.level()
-    copy = bench.portals[E].seen("policy", e)
-    bench.portals[E].remove("policy", e)
+    copy = bench.systems[E].seen("policy", e)
+    bench.systems[E].remove("policy", e)
     bench.sees(E)
     doc = (copy.doc or {}) | {"policyNumber": OTHER_NUMBERS[0]}
     bench.hears(msgspec.structs.replace(copy, ref="restored", doc=doc))
@@ -55,8 +55,8 @@ def test_copy_restored_with_a_new_id_and_number_is_matched_by_origin_id(bench: B
 
 def test_copy_restored_under_a_new_id_stays_in_its_pair(bench: Bench) -> None:
     g, e = bench.level()
-    copy = bench.portals[E].seen("policy", e)
-    bench.portals[E].remove("policy", e)
+    copy = bench.systems[E].seen("policy", e)
+    bench.systems[E].remove("policy", e)
     bench.sees(E)
     bench.hears(msgspec.structs.replace(copy, ref="restored"))
     assert (refs(bench), bench.row.state) == ([(g, "restored")], "level")
@@ -77,9 +77,9 @@ def test_copy_edited_before_it_is_read_is_matched_by_origin_id(bench: Bench) -> 
     task = bench.begins(E)
     bench.to(task, "write", before=False)
     bench.step(task, Transient(*LOST))
-    (e,) = bench.portals[E].refs("policy")
-    other = bench.people.document("policy", E, bench.people.fresh("policy", OTHER_NUMBERS[0]))
-    bench.portals[E].put("policy", other | {"birthDate": "1950-01-01", "firstName": "Пётр"}, e)
+    (e,) = bench.systems[E].refs("policy")
+    other = bench.users.document("policy", E, bench.users.new_fields("policy", OTHER_NUMBERS[0]))
+    bench.systems[E].put("policy", other | {"birthDate": "1950-01-01", "firstName": "Пётр"}, e)
     bench.sees(E)
     assert bench.row.pair.hold is None
 
@@ -92,17 +92,19 @@ def test_restored_record_does_not_rejoin_its_previous_patient(bench: Bench) -> N
     corrected = visit(bench, E, "1", policy_number=OTHER_NUMBERS[0]).doc
     for version, doc in ((1, copy.doc), (2, corrected), (3, None)):
         bench.hears(msgspec.structs.replace(copy, version=version, doc=doc))
-    bench.decide(0, G)  # keep the previous patient's visit
+    bench.resolve_conflict(0, G)  # keep the previous patient's visit
     bench.ends(bench.begins(E))
-    (recreated,) = bench.portals[E].refs("visit")
+    (recreated,) = bench.systems[E].refs("visit")
     bench.hears(msgspec.structs.replace(copy, version=4, doc=corrected))
     assert refs(bench) == [("a", recreated), (None, "1")]
 
 
 def test_record_of_an_erased_patient_gets_no_pair(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     """rule: erased-stays-out"""
-    monkeypatch.setattr(CIPHER, "erased", frozenset({CIPHER.erasure_marker(patient_index(CIPHER, STRANGER))}))
-    bench.enter(G, STRANGER)
+    monkeypatch.setattr(
+        CIPHER, "erased", frozenset({CIPHER.erasure_marker(patient_index(CIPHER, UNLINKED_PATIENT))})
+    )
+    bench.enter(G, UNLINKED_PATIENT)
     bench.sees(G)
     assert refs(bench) == []
 
@@ -130,12 +132,12 @@ def test_late_copy_that_is_deleted_immediately_opens_a_conflict(bench: Bench) ->
     arrive = task.at.arrive
     assert arrive is not None
     bench.step(task, Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     bench.clock.at += 60.0
-    bench.portals[E].refuses("policy", times=1)
+    bench.systems[E].refuses("policy", times=1)
     bench.ends(*bench.deliver(E))
     arrive()
-    bench.portals[E].remove("policy", *bench.portals[E].refs("policy"))
+    bench.systems[E].remove("policy", *bench.systems[E].refs("policy"))
     bench.sees(E)
     assert (bench.row.state, bench.open()) == ("conflict", ["*"])
 
@@ -147,7 +149,7 @@ def test_copy_deleted_before_it_is_read_deletes_its_source(bench: Bench) -> None
     task = bench.begins(E)
     bench.to(task, "write", before=False)
     bench.drop(task, leaves=False)
-    bench.portals[E].remove("policy", *bench.portals[E].refs("policy"))
+    bench.systems[E].remove("policy", *bench.systems[E].refs("policy"))
     bench.sees(E)
     assert ("gosuslugi", "due") in bench.due()
 
@@ -155,7 +157,7 @@ def test_copy_deleted_before_it_is_read_deletes_its_source(bench: Bench) -> None
 def test_deleting_a_second_copy_does_not_delete_the_record(bench: Bench) -> None:
     """A system that duplicates a record also duplicates its origin ID."""
     g, e = bench.level()
-    copy = msgspec.structs.replace(bench.portals[E].seen("policy", e), ref="copy", version=5, doc=None)
+    copy = msgspec.structs.replace(bench.systems[E].seen("policy", e), ref="copy", version=5, doc=None)
     bench.hears(copy)
     assert (refs(bench), bench.row.state) == ([(g, e)], "level")
 
@@ -170,7 +172,7 @@ def reassign_visit(bench: Bench, side: Side) -> None:
         replan(work, work.rows[1])
         work.commit()
 
-    bench.database.do(detach)
+    bench.database.write_sync(detach)
 
 
 @pytest.mark.parametrize("patient", [NUMBER, OTHER_NUMBERS[0]])
@@ -179,7 +181,7 @@ def test_origin_id_of_a_reassigned_visit_is_ignored(bench: Bench, patient: str) 
     bench.hears(visit(bench, G, "a"))
     bench.hears(visit(bench, E, "1"))
     reassign_visit(bench, E)
-    moved = visit(bench, E, "2", policy_number=patient, **bench.people.hour())
+    moved = visit(bench, E, "2", policy_number=patient, **bench.users.time_slot())
     bench.hears(msgspec.structs.replace(moved, origin=CIPHER.mark(1, 0)))
     assert refs(bench) == [("a", None), (None, "2")]
 
@@ -189,7 +191,7 @@ def test_late_copy_for_the_previous_patient_joins_its_pair(bench: Bench) -> None
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "a"))
     bench.step(bench.begins(E), Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     reassign_visit(bench, G)
     bench.hears(msgspec.structs.replace(visit(bench, E, "late"), origin=CIPHER.mark(1, 0)))
     assert refs(bench) == [(None, "late")]
@@ -197,7 +199,7 @@ def test_late_copy_for_the_previous_patient_joins_its_pair(bench: Bench) -> None
 
 def test_out_of_order_tombstones_do_not_revive_a_record(bench: Bench) -> None:
     """rule: tombstones-stay"""
-    alive = bench.portals[G].seen("policy", bench.enter(G))
+    alive = bench.systems[G].seen("policy", bench.enter(G))
     for version, doc in ((5, None), (3, None), (4, alive.doc)):
         bench.hears(msgspec.structs.replace(alive, version=version, doc=doc))
     assert refs(bench) == []
@@ -205,7 +207,7 @@ def test_out_of_order_tombstones_do_not_revive_a_record(bench: Bench) -> None:
 
 def test_only_a_version_newer_than_the_latest_tombstone_revives_a_record(bench: Bench) -> None:
     """rule: tombstones-stay"""
-    alive = bench.portals[G].seen("policy", bench.enter(G))
+    alive = bench.systems[G].seen("policy", bench.enter(G))
     pair_counts = []
     for version, doc in ((3, None), (5, None), (4, alive.doc), (6, alive.doc)):
         bench.hears(msgspec.structs.replace(alive, version=version, doc=doc))
@@ -222,10 +224,10 @@ def test_same_number_for_two_people_is_held_for_review(bench: Bench, before: str
         bench.sees(G)
     else:
         _, e = bench.level()
-        bench.portals[E].remove("policy", e)
+        bench.systems[E].remove("policy", e)
         bench.sees(E)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
-    doc = bench.people.document("policy", E, bench.people.fresh("policy", NUMBER))
+    doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER))
     bench.hears(Observation(side=E, kind="policy", ref="e", version=1, doc=doc | person))
     assert bench.row.pair.hold == "identity"
 
@@ -250,7 +252,7 @@ def test_policy_reentered_with_its_previous_number_is_matched(bench: Bench) -> N
     g, e = bench.level()
     bench.edit(G, g, "key", OTHER_NUMBERS[0])
     bench.sees(G)
-    bench.portals[E].remove("policy", e)
+    bench.systems[E].remove("policy", e)
     bench.sees(E)
     reentered = bench.enter(E)
     bench.sees(E)
@@ -294,7 +296,7 @@ def test_update_sent_to_a_deleted_record_does_not_apply_to_its_replacement(bench
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     bench.begins(E)
-    bench.portals[E].remove("policy", e)
+    bench.systems[E].remove("policy", e)
     bench.sees(E)
     bench.enter(E)
     bench.sees(E)
@@ -369,17 +371,17 @@ def test_canceled_visit_is_not_a_duplicate_of_the_next_booking(bench: Bench, cop
         bench.hears(visit(bench, E, "copy", status=copy))
     bench.hears(visit(bench, G, "old", status="cancelled"))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
-    accounts = bench.database.look(lambda tx: tx.execute("SELECT account FROM books").fetchall())
+    accounts = bench.database.read_sync(lambda tx: tx.execute("SELECT account FROM books").fetchall())
     assert ("ambiguous",) not in accounts
 
 
 def test_reentered_visit_of_an_unlinked_patient_rejoins_its_pair(bench: Bench) -> None:
     """The match uses the visit's time, which is stored only as a blind index (rule: one-pair-per-record)."""
-    bench.hears(visit(bench, E, "1", policy_number=STRANGER))
-    original = visit(bench, G, "a", policy_number=STRANGER)
+    bench.hears(visit(bench, E, "1", policy_number=UNLINKED_PATIENT))
+    original = visit(bench, G, "a", policy_number=UNLINKED_PATIENT)
     bench.hears(original)
     bench.hears(msgspec.structs.replace(original, version=2, doc=None))
-    bench.hears(visit(bench, G, "b", policy_number=STRANGER))
+    bench.hears(visit(bench, G, "b", policy_number=UNLINKED_PATIENT))
     assert refs(bench) == [("b", "1")]
 
 
@@ -402,7 +404,7 @@ def test_moved_visit_and_its_copy_are_paired_in_any_order(bench: Bench, heard: s
     """Gosuslugi still has the old time (rule: moved-visit-stays-paired)."""
     observations = {
         "1": moved_away(bench),
-        "2": visit(bench, E, "2", **bench.people.hour()),
+        "2": visit(bench, E, "2", **bench.users.time_slot()),
         "a": visit(bench, G, "a"),
     }
     for ref in heard:
@@ -413,7 +415,7 @@ def test_moved_visit_and_its_copy_are_paired_in_any_order(bench: Bench, heard: s
 def test_replaced_record_that_is_reported_again_changes_nothing(bench: Bench) -> None:
     bench.hears(visit(bench, E, "1"))
     bench.hears(moved_away(bench))
-    bench.hears(visit(bench, E, "2", **bench.people.hour()))
+    bench.hears(visit(bench, E, "2", **bench.users.time_slot()))
     bench.hears(moved_away(bench, version=3))
     assert bench.row.pair.emias.now is not None
 
@@ -427,7 +429,7 @@ def test_visit_moved_from_an_unknown_visit_is_new(bench: Bench) -> None:
 def test_second_successor_of_a_moved_visit_gets_its_own_pair(bench: Bench) -> None:
     bench.hears(visit(bench, E, "1"))
     for ref in ("2", "3"):
-        moved = visit(bench, E, ref, **bench.people.hour())
+        moved = visit(bench, E, ref, **bench.users.time_slot())
         bench.hears(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     assert refs(bench) == [(None, "2"), (None, "3")]
 
@@ -437,7 +439,7 @@ def test_visit_moved_from_a_deleted_visit_is_new(bench: Bench) -> None:
     bench.hears(old)
     bench.hears(msgspec.structs.replace(old, version=2, doc=None))
     assert refs(bench) == []
-    moved = visit(bench, E, "2", **bench.people.hour())
+    moved = visit(bench, E, "2", **bench.users.time_slot())
     bench.hears(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     assert refs(bench) == [(None, "2")]
 
@@ -455,7 +457,7 @@ def test_pair_continues_with_the_successor_named_in_its_record(bench: Bench, hou
 
 def test_moved_visit_is_canceled_if_its_successor_already_has_a_copy(bench: Bench) -> None:
     """Both visits were synchronized separately before EMIAS reported that one replaced the other."""
-    later = bench.people.hour()
+    later = bench.users.time_slot()
     for side, first, second in ((E, "1", "2"), (G, "a", "b")):
         bench.hears(visit(bench, side, first))
         bench.hears(visit(bench, side, second, **later))
@@ -466,7 +468,7 @@ def test_moved_visit_is_canceled_if_its_successor_already_has_a_copy(bench: Benc
 
 @pytest.mark.parametrize("copy", ["moved", "deleted"])
 def test_time_freed_by_a_moved_visit_can_be_booked_again(bench: Bench, copy: str) -> None:
-    later = bench.people.hour()
+    later = bench.users.time_slot()
     for side, ref in ((E, "1"), (G, "a")):
         bench.hears(visit(bench, side, ref))
     bench.hears(msgspec.structs.replace(visit(bench, E, "1", **later), version=2))
@@ -482,13 +484,13 @@ def test_visit_moved_twice_during_its_create_leaves_one_booking(bench: Bench) ->
     bench.hears(visit(bench, E, "1"))
     task = bench.begins(G)
     bench.hears(moved_away(bench))
-    bench.hears(visit(bench, E, "3", **bench.people.hour()))
+    bench.hears(visit(bench, E, "3", **bench.users.time_slot()))
     between = visit(bench, E, "2", status="cancelled")
     bench.hears(msgspec.structs.replace(between, doc={**(between.doc or {}), "movedTo": "3"}))
     bench.ends(task)
     for due in bench.deliver(G):
         bench.ends(due)
-    docs = [bench.portals[G].doc("visit", ref) for ref in bench.portals[G].refs("visit")]
+    docs = [bench.systems[G].doc("visit", ref) for ref in bench.systems[G].refs("visit")]
     assert [doc["Статус записи"] for doc in docs] == ["Отменена", "Записан"]
     assert bench.due() == []
 
@@ -496,6 +498,6 @@ def test_visit_moved_twice_during_its_create_leaves_one_booking(bench: Bench) ->
 def test_visit_moved_before_its_copy_is_read_is_paired(bench: Bench) -> None:
     """Gosuslugi still has the old time (rule: moved-visit-stays-paired)."""
     bench.hears(visit(bench, E, "1"))
-    bench.hears(msgspec.structs.replace(visit(bench, E, "1", **bench.people.hour()), version=2))
+    bench.hears(msgspec.structs.replace(visit(bench, E, "1", **bench.users.time_slot()), version=2))
     bench.hears(visit(bench, G, "a"))
     assert refs(bench) == [("a", "1")]

@@ -30,7 +30,7 @@ from medmost.sync.guards.held_fields import (
     with_held_values,
 )
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.portals import Flavour
+from simulation.stepped_systems import Behavior
 from unit.sync.test_exchange_rules import Bench, E, G
 
 POLICY = (E, "policy")
@@ -40,7 +40,7 @@ NEW = Finding(what="new", risk="safe", field="", at="fax")
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Flavour())
+    one = Bench(tmp_path, Behavior())
     yield one
     one.close()
 
@@ -57,7 +57,7 @@ def in_unit_of_work(bench: Bench, act: Callable[[UnitOfWork], Any]) -> Any:
         work.commit()
         return result
 
-    return bench.database.do(write)
+    return bench.database.write_sync(write)
 
 
 def record_findings(bench: Bench, *found: Finding) -> None:
@@ -66,17 +66,17 @@ def record_findings(bench: Bench, *found: Finding) -> None:
 
 
 def open_findings(bench: Bench) -> list[Drifted]:
-    return bench.database.look(drift.standing)
+    return bench.database.read_sync(drift.standing)
 
 
 def events(bench: Bench) -> list[tuple[str, str]]:
-    found = bench.database.look(lambda tx: event_log.events_after(tx, 0))
+    found = bench.database.read_sync(lambda tx: event_log.events_after(tx, 0))
     return [(event, code) for _, _, event, _, _, code in found if event.startswith("drift")]
 
 
 def entry(bench: Bench) -> dict[str, Any]:
     """Return the newest journal entry."""
-    (text,) = bench.database.look(lambda tx: journal.newest(tx, limit=1))
+    (text,) = bench.database.read_sync(lambda tx: journal.newest(tx, limit=1))
     return dict(json.loads(text))
 
 
@@ -234,7 +234,7 @@ def test_suspect_field_is_retained_for_one_record(bench: Bench) -> None:
 def test_record_is_indexed_by_held_value(bench: Bench) -> None:
     """A policy whose number field was renamed is still found by that number."""
     _, e = bench.level()
-    row, observation = bench.row, bench.portals[E].seen("policy", e)
+    row, observation = bench.row, bench.systems[E].seen("policy", e)
     doc = {name: value for name, value in (observation.doc or {}).items() if name != "policyNumber"}
     bench.context.watch.hold(POLICY, "policy_number")
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
@@ -247,7 +247,7 @@ def test_record_is_indexed_by_held_value(bench: Bench) -> None:
 def test_record_with_invalid_patient_retains_patient_index(bench: Bench) -> None:
     _, e = bench.level()
     bench.context.watch.hold(POLICY, "phone")
-    observation = bench.portals[E].seen("policy", e)
+    observation = bench.systems[E].seen("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "12", "phone": None}
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
     apply_field_holds(bench.context, mapped, bench.row)
@@ -257,7 +257,7 @@ def test_record_with_invalid_patient_retains_patient_index(bench: Bench) -> None
 def test_other_patient_is_detected_during_hold(bench: Bench) -> None:
     _, e = bench.level()
     bench.context.watch.hold(POLICY, "phone")
-    observation = bench.portals[E].seen("policy", e)
+    observation = bench.systems[E].seen("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "7756410834100001", "phone": None}
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
     remote = mapped.patient_index
@@ -289,7 +289,9 @@ def test_write_includes_values_omitted_by_system(bench: Bench) -> None:
     assert sent() == {"email": remote["email"]}
     record_findings(bench, LOST, msgspec.structs.replace(LOST, what="renamed", field="email", to="mail"))
     assert sent() == {"phone": remote["phone"]}
-    bench.database.do(lambda tx: tx.execute("UPDATE drift SET field = 'patronymic' WHERE what = 'lost'"))
+    bench.database.write_sync(
+        lambda tx: tx.execute("UPDATE drift SET field = 'patronymic' WHERE what = 'lost'")
+    )
     assert sent() == ({} if remote["patronymic"] is None else {"patronymic": remote["patronymic"]})
 
 
@@ -363,7 +365,7 @@ def store_finding(
         formats="",
         place=place or mapping_signature(bench.context, "policy", E, field), found_at=bench.clock.at,
     )  # fmt: skip
-    bench.database.do(lambda tx: drift.find(tx, one))
+    bench.database.write_sync(lambda tx: drift.find(tx, one))
 
 
 @pytest.mark.parametrize("learn", [reload_holds, restore_holds])
@@ -374,7 +376,7 @@ def test_holds_are_loaded_from_database(bench: Bench, learn: Callable[..., None]
     if learn is reload_holds:
         store_finding(bench, "phone", kind="unknown")
         bench.context.watch.hold(POLICY, "sex")  # released elsewhere in the meantime
-        bench.database.do(lambda tx: reload_holds(tx, bench.context))
+        bench.database.write_sync(lambda tx: reload_holds(tx, bench.context))
     else:
         in_unit_of_work(bench, restore_holds)
     assert bench.context.watch.held == {POLICY: {"phone", "email"}}
@@ -396,7 +398,7 @@ def test_changed_mapping_ends_hold_at_startup(bench: Bench) -> None:
         work.rows[1].pair.emias.doc = doc
         restore_holds(work)
 
-    bench.database.do(start)
+    bench.database.write_sync(start)
     assert ([one.field for one in open_findings(bench)], bench.context.watch.held) == (
         ["last_name"],
         {POLICY: {"last_name"}},
@@ -416,5 +418,5 @@ def test_startup_without_changes_writes_nothing(bench: Bench) -> None:
         restore_holds(UnitOfWork(tx, bench.context, "start"))
         return before, entries(tx)
 
-    before, after = bench.database.do(start)
+    before, after = bench.database.write_sync(start)
     assert before == after

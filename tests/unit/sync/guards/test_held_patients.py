@@ -24,13 +24,13 @@ from medmost.sync.inbound.quarantine import (
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.slot_waits import wait_for_slot
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.portals import Flavour
+from simulation.stepped_systems import Behavior
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
 
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Flavour())
+    one = Bench(tmp_path, Behavior())
     yield one
     one.close()
 
@@ -43,38 +43,38 @@ def hold(bench: Bench, pair: int) -> None:
         work.commit()
 
     for _ in range(2):
-        bench.database.do(write)
+        bench.database.write_sync(write)
 
 
 def visit(bench: Bench) -> PairRow:
     """Create a Gosuslugi visit that is missing from EMIAS."""
-    bench.portals[G].put("visit", bench.people.document("visit", G, bench.people.fresh("visit", NUMBER)))
+    bench.systems[G].put("visit", bench.users.document("visit", G, bench.users.new_fields("visit", NUMBER)))
     bench.finish(bench.poll(G, "visit"))
     return bench.row
 
 
 def read_record(bench: Bench, row: PairRow, side: Side = G) -> MappedObservation:
     return bench.context.map_observation(
-        bench.portals[side].seen(row.pair.kind, str(row.pair.side(side).ref))
+        bench.systems[side].seen(row.pair.kind, str(row.pair.side(side).ref))
     )
 
 
 def test_incident_is_reported_once(bench: Bench) -> None:
     hold(bench, visit(bench).pair.id)
-    event_names = [row[2] for row in bench.database.look(lambda tx: events.events_after(tx, 0))]
+    event_names = [row[2] for row in bench.database.read_sync(lambda tx: events.events_after(tx, 0))]
     assert event_names.count("quarantined") == 1
 
 
 def test_webhook_for_unknown_or_closed_record_quarantines_nothing(bench: Bench) -> None:
     g, _ = bench.level()
-    assert not bench.database.do(lambda tx: quarantine_ref(tx, bench.context, "policy", G, "unknown"))
-    bench.database.do(lambda tx: tx.execute("UPDATE pair SET state = 'closed'"))
-    assert not bench.database.do(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
+    assert not bench.database.write_sync(lambda tx: quarantine_ref(tx, bench.context, "policy", G, "unknown"))
+    bench.database.write_sync(lambda tx: tx.execute("UPDATE pair SET state = 'closed'"))
+    assert not bench.database.write_sync(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
 
 
 def test_mix_up_in_webhook_quarantines_record(bench: Bench) -> None:
     g, _ = bench.level()
-    assert bench.database.do(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
+    assert bench.database.write_sync(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
     assert bench.row.state == PairState.QUARANTINED
 
 
@@ -82,10 +82,12 @@ def test_mix_up_in_webhook_quarantines_record(bench: Bench) -> None:
 def read_legacy_batch(bench: Bench) -> tuple[int, str | None]:
     """Process one EMIAS batch. Return the number of records read and the saved position."""
     read_count = 0
-    task = bench.begin("former", read_legacy_quarantined(bench.context, bench.database, bench.pollers[E]))
+    task = bench.start_task(
+        "former", read_legacy_quarantined(bench.context, bench.database, bench.pollers[E])
+    )
     while bench.step(task):
         read_count += task.at is not None and task.at.call == "read" and task.at.before
-    return read_count, bench.database.look(lambda tx: settings.setting(tx, "quarantine_read.emias"))
+    return read_count, bench.database.read_sync(lambda tx: settings.setting(tx, "quarantine_read.emias"))
 
 
 def test_legacy_quarantined_records_are_read_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -129,14 +131,14 @@ def test_quarantine_ends_when_record_is_deleted(
         work.commit()
         _release_deleted(tx, bench.context, [1])
 
-    bench.database.do(change)
+    bench.database.write_sync(change)
     assert bench.row.pair.hold == left
     assert refs(bench) == ({G, E} if presence == "here" else {G})
 
 
 def refs(bench: Bench) -> set[Side]:
     """Return the sides on which the pair has a record to read."""
-    return {side for side, _, _ in bench.database.look(lambda tx: refs_of(tx, bench.context, [1]))}
+    return {side for side, _, _ in bench.database.read_sync(lambda tx: refs_of(tx, bench.context, [1]))}
 
 
 @pytest.mark.parametrize("shown", ["right", "unreadable", "nothing"])
@@ -146,7 +148,7 @@ def test_quarantined_visit_is_released_once_patient_matches(bench: Bench, shown:
     mapped = [read_record(bench, row)] if shown != "nothing" else []
     for one in mapped if shown == "unreadable" else ():
         one.patient_index = None
-    released = bench.database.do(
+    released = bench.database.write_sync(
         lambda tx: release_corrected(tx, bench.context, [row.pair.id], mapped, "way")
     )
     assert (released, bench.row.pair.hold) == ((1, None) if shown == "right" else (0, Hold.QUARANTINED))
@@ -164,7 +166,7 @@ def test_read_does_not_end_other_holds(bench: Bench) -> None:
         release_corrected(tx, bench.context, [row.pair.id], [mapped], "way")
 
     mapped = read_record(bench, row)
-    bench.database.do(change)
+    bench.database.write_sync(change)
     assert bench.row.pair.hold == Hold.SURPLUS
 
 
@@ -174,7 +176,10 @@ def test_only_operator_releases_quarantined_policy(bench: Bench) -> None:
     hold(bench, row.pair.id)
     mapped = [read_record(bench, row, side) for side in (G, E)]
     assert (
-        bench.database.do(lambda tx: release_corrected(tx, bench.context, [row.pair.id], mapped, "way")) == 0
+        bench.database.write_sync(
+            lambda tx: release_corrected(tx, bench.context, [row.pair.id], mapped, "way")
+        )
+        == 0
     )
     assert bench.row.state == PairState.QUARANTINED
 
@@ -192,6 +197,6 @@ def test_record_without_time_slot_does_not_wait_for_one(bench: Bench) -> None:
         wait_for_slot(work, work.rows[1], E)
         work.commit()
 
-    bench.database.do(wait)
+    bench.database.write_sync(wait)
     query = "SELECT COUNT(*) FROM former_key WHERE kind LIKE '% for %'"
-    assert bench.database.look(lambda tx: tx.execute(query).fetchone()) == (0,)
+    assert bench.database.read_sync(lambda tx: tx.execute(query).fetchone()) == (0,)

@@ -23,15 +23,15 @@ from medmost.sync.inbound.ingest import CITIZEN_REQUEST, REPAIR, WEBHOOK, ingest
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome
-from simulation.people import STRANGER
-from simulation.portals import Flavour
-from simulation.world import CIPHER
+from simulation.stepped_systems import Behavior
+from simulation.stepped_users import UNLINKED_PATIENT
+from simulation.stepped_world import CIPHER
 from unit.sync.test_exchange_rules import LOST, NUMBER, Bench, E, G
 
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    item = Bench(tmp_path, Flavour())
+    item = Bench(tmp_path, Behavior())
     yield item
     item.close()
 
@@ -39,21 +39,23 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
 def ingest_one(bench: Bench, seen: Observation, act: str, *, asked: bool = False) -> int:
     mapped_record = bench.context.map_observation(seen)
     mapped_record.asked = asked
-    return bench.database.do(lambda tx: ingest_mapped(tx, bench.context, [mapped_record], act=act)).number
+    return bench.database.write_sync(
+        lambda tx: ingest_mapped(tx, bench.context, [mapped_record], act=act)
+    ).number
 
 
 def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **fields: Any) -> Observation:
-    known = bench.__dict__.setdefault(patient, bench.people.fresh("visit", patient))
-    doc = bench.people.document("visit", side, known | fields)
+    known = bench.__dict__.setdefault(patient, bench.users.new_fields("visit", patient))
+    doc = bench.users.document("visit", side, known | fields)
     return Observation(side=side, kind="visit", ref=ref, version=1, doc=doc)
 
 
 # ---------------------------------------------------------------- changes
 def test_only_pages_with_changes_are_journaled(bench: Bench) -> None:
-    seen = bench.portals[G].seen("policy", bench.enter(G))
+    seen = bench.systems[G].seen("policy", bench.enter(G))
     for _ in range(2):
         bench.hears(seen)
-    (entry,) = bench.database.look(lambda tx: journal.newest(tx, act="test"))
+    (entry,) = bench.database.read_sync(lambda tx: journal.newest(tx, act="test"))
     assert '"new":1' in entry
     assert '"read":1' in entry
 
@@ -61,20 +63,20 @@ def test_only_pages_with_changes_are_journaled(bench: Bench) -> None:
 def test_cursor_commits_with_its_page(bench: Bench) -> None:
     """rule: cursor-with-page"""
     page, place = [visit(bench, E, "1")], ("emias", "visit", {"after": "1"})
-    bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", cursor=place))
-    assert bench.database.look(lambda tx: cursors.cursor(tx, "emias", "visit")) == {"after": "1"}
+    bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", cursor=place))
+    assert bench.database.read_sync(lambda tx: cursors.cursor(tx, "emias", "visit")) == {"after": "1"}
 
 
 def test_delivery_uses_correlation_id_of_record_or_page(bench: Bench) -> None:
     ids = []
     for number, own in ((NUMBER, "own"), ("7756410834100001", "")):
-        seen = bench.context.map_observation(bench.portals[G].seen("policy", bench.enter(G, number)))
+        seen = bench.context.map_observation(bench.systems[G].seen("policy", bench.enter(G, number)))
         seen.correlation = own
-        bench.database.do(
+        bench.database.write_sync(
             lambda tx, seen=seen: ingest_mapped(tx, bench.context, [seen], act="poll", correlation="page")
         )
         query = "SELECT correlation FROM delivery ORDER BY pair DESC"
-        ids.append(bench.database.look(lambda tx, query=query: tx.execute(query).fetchone()[0]))
+        ids.append(bench.database.read_sync(lambda tx, query=query: tx.execute(query).fetchone()[0]))
     assert ids == ["own", "page"]
 
 
@@ -86,7 +88,7 @@ def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, what: str, m
     """All records are mapped if one is invalid, or while a field is held (rule: held-field)."""
     policy = bench.context.mappings["policy"]
     docs = [
-        bench.people.document("policy", G, bench.people.fresh("policy", f"77564108341{number:05}"))
+        bench.users.document("policy", G, bench.users.new_fields("policy", f"77564108341{number:05}"))
         for number in range(40)
     ]
     page = [
@@ -101,13 +103,13 @@ def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, what: str, m
     if what != "new":
         known_ones = slice(20 if what == "half new" else None)
         seen = [bench.context.map_observation(item) for item in (*page[known_ones], *copies[known_ones])]
-        bench.database.do(lambda tx: ingest_mapped(tx, bench.context, seen, act="poll"))
+        bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, seen, act="poll"))
     if what == "a record reads otherwise":
         page[0] = msgspec.structs.replace(page[0], doc=docs[0] | {"Дата рождения": "вчера"})
     elif what == "a field is held":
         bench.context.watch.hold((G, "policy"), "phone")
     known: dict[int, Any] = {}
-    bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", mapped=known))
+    bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", mapped=known))
     assert len(known) == mapped
 
 
@@ -118,7 +120,7 @@ def test_silent_change_is_ingested_only_during_repair(bench: Bench, state: str) 
     if state == "behind":
         bench.edit(E, e, "name", "Петрова")
         bench.sees(E)
-    seen = bench.portals[G].seen("policy", g)
+    seen = bench.systems[G].seen("policy", g)
     silent = msgspec.structs.replace(seen, doc={**(seen.doc or {}), "Телефон": "+7(910)7777777"})
     assert (ingest_one(bench, silent, "poll"), bench.row.state) == (0, state)
     assert (bench.row.pair.gosuslugi.now or {})["phone"] != "+79107777777"
@@ -128,7 +130,7 @@ def test_silent_change_is_ingested_only_during_repair(bench: Bench, state: str) 
 
 def test_record_that_becomes_valid_is_ingested(bench: Bench) -> None:
     """This happens after a mapping is corrected, although the record itself is unchanged."""
-    seen = bench.portals[G].seen("policy", bench.enter(G))
+    seen = bench.systems[G].seen("policy", bench.enter(G))
     bench.hears(msgspec.structs.replace(seen, doc={**(seen.doc or {}), "Дата рождения": "вчера"}))
     assert bench.row.state == "invalid"
     bench.hears(seen)
@@ -156,7 +158,7 @@ def test_identity_hold_survives_deletion(bench: Bench) -> None:
     bench.enter(G)
     bench.sees(G)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
-    doc = bench.people.document("policy", E, bench.people.fresh("policy", NUMBER)) | person
+    doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER)) | person
     seen = Observation(side=E, kind="policy", ref="e", version=1, doc=doc)
     for item in (seen, msgspec.structs.replace(seen, version=2, doc=None)):
         bench.hears(item)
@@ -169,7 +171,7 @@ def test_invalid_record_gets_identity_check_while_create_is_in_flight(bench: Ben
     bench.sees()
     bench.begins(E)
     person = {"firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
-    doc = bench.people.document("policy", E, bench.people.fresh("policy", NUMBER)) | person
+    doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER)) | person
     for version, born in ((1, "вчера"), (2, "1950-01-01")):
         bench.hears(
             Observation(side=E, kind="policy", ref="e", version=version, doc=doc | {"birthDate": born})
@@ -179,9 +181,9 @@ def test_invalid_record_gets_identity_check_while_create_is_in_flight(bench: Ben
 
 def test_corrected_result_moves_to_correct_patient(bench: Bench) -> None:
     """All other identifying fields are unchanged (rule: patient-stays)."""
-    fields = bench.people.fresh("result", NUMBER)
+    fields = bench.users.new_fields("result", NUMBER)
     for version, patient in ((1, NUMBER), (2, "7756410834100001")):
-        doc = bench.people.document("result", E, fields | {"policy_number": patient})
+        doc = bench.users.document("result", E, fields | {"policy_number": patient})
         bench.hears(Observation(side=E, kind="result", ref="1", version=version, doc=doc))
     known = [(row.pair.emias.now or {}).get("policy_number") for row in bench.rows()]
     assert known == ["7756410834100001"]
@@ -191,23 +193,25 @@ def test_result_reassigned_to_erased_patient_is_not_stored(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """rule: erased-stays-out"""
-    monkeypatch.setattr(CIPHER, "erased", frozenset({CIPHER.erasure_marker(patient_index(CIPHER, STRANGER))}))
-    fields = bench.people.fresh("result", NUMBER)
-    for version, patient in ((1, NUMBER), (2, STRANGER), (3, STRANGER)):
-        doc = bench.people.document("result", E, fields | {"policy_number": patient})
+    monkeypatch.setattr(
+        CIPHER, "erased", frozenset({CIPHER.erasure_marker(patient_index(CIPHER, UNLINKED_PATIENT))})
+    )
+    fields = bench.users.new_fields("result", NUMBER)
+    for version, patient in ((1, NUMBER), (2, UNLINKED_PATIENT), (3, UNLINKED_PATIENT)):
+        doc = bench.users.document("result", E, fields | {"policy_number": patient})
         bench.hears(Observation(side=E, kind="result", ref="1", version=version, doc=doc))
     assert bench.rows() == []
 
 
 def test_unlinked_patient_is_stored_as_blind_index(bench: Bench) -> None:
     """The index is used to find the visit once the policy is linked."""
-    bench.hears(visit(bench, E, "1", STRANGER))
-    assert bench.row.patient_index == patient_index(CIPHER, STRANGER)
+    bench.hears(visit(bench, E, "1", UNLINKED_PATIENT))
+    assert bench.row.patient_index == patient_index(CIPHER, UNLINKED_PATIENT)
 
 
 def test_previous_record_of_moved_visit_does_not_cancel_it(bench: Bench) -> None:
     """rule: moved-visit-stays-paired"""
-    previous, moved = visit(bench, E, "1"), visit(bench, E, "2", **bench.people.hour())
+    previous, moved = visit(bench, E, "1"), visit(bench, E, "2", **bench.users.time_slot())
     bench.hears(previous)
     bench.hears(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     bench.hears(msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2))
@@ -216,7 +220,10 @@ def test_previous_record_of_moved_visit_does_not_cancel_it(bench: Bench) -> None
 
 def test_list_may_contain_deleted_records(bench: Bench) -> None:
     page = [Observation(side=E, kind="visit", ref="1", version=1, doc=None), visit(bench, E, "2")]
-    assert bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number == 1
+    assert (
+        bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number
+        == 1
+    )
 
 
 def test_quarantine_persists_after_record_is_correct_again(bench: Bench) -> None:
@@ -230,21 +237,21 @@ def test_quarantine_persists_after_record_is_correct_again(bench: Bench) -> None
 def test_record_without_stored_body_is_journaled_once(bench: Bench, what: str) -> None:
     if what == "deleted":
         g, _ = bench.level()
-        bench.portals[G].remove("policy", g)
-        seen = bench.portals[G].seen("policy", g)
+        bench.systems[G].remove("policy", g)
+        seen = bench.systems[G].seen("policy", g)
     else:
-        seen = visit(bench, E, "1", STRANGER)
+        seen = visit(bench, E, "1", UNLINKED_PATIENT)
     for _ in range(2):
         bench.hears(seen)
-    assert len(bench.database.look(lambda tx: journal.newest(tx, act="test"))) == 1
+    assert len(bench.database.read_sync(lambda tx: journal.newest(tx, act="test"))) == 1
 
 
 # ---------------------------------------------------------------- which records may be synchronized
 def test_visit_requested_by_patient_needs_no_link(bench: Bench) -> None:
-    seen = visit(bench, E, "1", STRANGER)
+    seen = visit(bench, E, "1", UNLINKED_PATIENT)
     ingest_one(bench, seen, CITIZEN_REQUEST, asked=True)
     assert bench.row.state == "behind"
-    bench.hears(msgspec.structs.replace(visit(bench, E, "1", STRANGER, room="7"), version=2))
+    bench.hears(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2))
     assert (bench.row.pair.emias.now or {})["room"] == "7"
 
 
@@ -260,8 +267,8 @@ def test_visit_with_invalid_policy_number_is_reported_as_invalid(bench: Bench) -
 
 def test_visit_records_are_paired_without_link(bench: Bench) -> None:
     """Only a blind index of the time slot is stored. It identifies the copy once the policy is linked."""
-    bench.hears(visit(bench, E, "1", STRANGER))
-    bench.hears(visit(bench, G, "a", STRANGER))
+    bench.hears(visit(bench, E, "1", UNLINKED_PATIENT))
+    bench.hears(visit(bench, G, "a", UNLINKED_PATIENT))
     assert (bench.row.pair.gosuslugi.ref, bench.row.pair.emias.ref) == ("a", "1")
 
 
@@ -270,16 +277,16 @@ def test_slot_of_unlinked_patient_is_taken_until_cancellation(
     bench: Bench, change: dict[str, str], hold: str | None
 ) -> None:
     """Nothing else is known about the visit, and a slot must not be booked twice."""
-    bench.hears(visit(bench, E, "1", STRANGER))
-    bench.hears(msgspec.structs.replace(visit(bench, E, "1", STRANGER, **change), version=2))
-    bench.hears(visit(bench, E, "2", STRANGER))
+    bench.hears(visit(bench, E, "1", UNLINKED_PATIENT))
+    bench.hears(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, **change), version=2))
+    bench.hears(visit(bench, E, "2", UNLINKED_PATIENT))
     assert [row.pair.hold for row in bench.rows()] == [None, hold]
 
 
 def test_slot_of_visit_canceled_before_first_read_is_free(bench: Bench) -> None:
     """This also applies to an unlinked patient, about whom nothing else is known."""
-    bench.hears(visit(bench, E, "1", STRANGER, status="cancelled"))
-    bench.hears(visit(bench, E, "2", STRANGER))
+    bench.hears(visit(bench, E, "1", UNLINKED_PATIENT, status="cancelled"))
+    bench.hears(visit(bench, E, "2", UNLINKED_PATIENT))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
 
 
@@ -294,7 +301,7 @@ def start_double_entry(bench: Bench, kind: str) -> None:
         )
         trials.save(tx, trial)
 
-    bench.database.do(begin)
+    bench.database.write_sync(begin)
 
 
 def test_late_copy_is_not_counted_as_second_entry(bench: Bench) -> None:
@@ -304,34 +311,37 @@ def test_late_copy_is_not_counted_as_second_entry(bench: Bench) -> None:
     task = bench.begins(E)
     bench.to(task, "write", before=False)
     start_double_entry(bench, "visit")
-    bench.hears(bench.portals[E].seen("visit", *bench.portals[E].refs("visit")))
-    assert bench.database.look(lambda tx: comparisons.count_by_verdict(tx, ["visit"])) == {}
+    bench.hears(bench.systems[E].seen("visit", *bench.systems[E].refs("visit")))
+    assert bench.database.read_sync(lambda tx: comparisons.count_by_verdict(tx, ["visit"])) == {}
 
 
 def test_visit_read_after_linking_is_not_a_new_entry(bench: Bench) -> None:
     """Double entry compares only newly entered visits, not those that already existed."""
-    known = [visit(bench, E, "1", STRANGER), visit(bench, G, "a", STRANGER)]
+    known = [visit(bench, E, "1", UNLINKED_PATIENT), visit(bench, G, "a", UNLINKED_PATIENT)]
     for seen in known:
         bench.hears(seen)
     start_double_entry(bench, "visit")
-    bench.link(STRANGER)
+    bench.link(UNLINKED_PATIENT)
     compared = []
-    for item in (*known, msgspec.structs.replace(visit(bench, E, "1", STRANGER, room="7"), version=2)):
+    for item in (
+        *known,
+        msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2),
+    ):
         bench.hears(item)
-        compared.append(len(bench.database.look(lambda tx: comparisons.unresolved_for_pair(tx, 1))))
+        compared.append(len(bench.database.read_sync(lambda tx: comparisons.unresolved_for_pair(tx, 1))))
     assert compared == [0, 0, 1]
 
 
 # ---------------------------------------------------------------- safety stop counters
 def cycle_counters(bench: Bench, side: Side = G) -> CycleCounters:
-    return bench.database.do(
+    return bench.database.write_sync(
         lambda tx: cursors.add_to_counters(tx, side.value, "policy", CycleCounters(0, 0, 0))
     )
 
 
 def start_cycle(bench: Bench, side: Side = G) -> None:
     bench.clock.at += 60.0
-    bench.database.do(lambda tx: cursors.start_cycle(tx, side.value, "policy", bench.clock.at))
+    bench.database.write_sync(lambda tx: cursors.start_cycle(tx, side.value, "policy", bench.clock.at))
 
 
 @pytest.mark.parametrize(
@@ -347,14 +357,14 @@ def test_only_reverted_system_counts_as_restored(
     that differs.
     """
     g, e = bench.level()
-    old = bench.portals[G].seen("policy", g)
+    old = bench.systems[G].seen("policy", g)
     bench.edit(G, g, "name", "Иванова")
     bench.edit(E, e, "name", "Петрова")
     bench.sees()
     assert bench.row.state == "conflict"
     if later_pass:
         start_cycle(bench)
-    ingest_one(bench, old if version == 1 else bench.portals[G].seen("policy", g), act)
+    ingest_one(bench, old if version == 1 else bench.systems[G].seen("policy", g), act)
     assert cycle_counters(bench).older == older
 
 
@@ -378,8 +388,8 @@ def test_only_changes_to_synchronized_records_are_counted(
         bench.sees(G)
     for edit in edits:
         start_cycle(bench)
-        bench.portals[G].edit("policy", g, **edit)
-        ingest_one(bench, bench.portals[G].seen("policy", g), "poll")
+        bench.systems[G].edit("policy", g, **edit)
+        ingest_one(bench, bench.systems[G].seen("policy", g), "poll")
     assert cycle_counters(bench).changes == changes
 
 
@@ -391,10 +401,10 @@ def test_own_writes_are_not_counted(bench: Bench) -> None:
     task = bench.begins(E)
     bench.to(task, "write", before=False)
     start_cycle(bench, E)
-    ingest_one(bench, bench.portals[E].seen("policy", e), "poll")
+    ingest_one(bench, bench.systems[E].seen("policy", e), "poll")
     assert cycle_counters(bench, E) == CycleCounters(0, 0, 0)
-    bench.portals[E].remove("policy", e)
-    ingest_one(bench, bench.portals[E].seen("policy", e), "poll")
+    bench.systems[E].remove("policy", e)
+    ingest_one(bench, bench.systems[E].seen("policy", e), "poll")
     assert cycle_counters(bench, E).deletes == 1
 
 
@@ -405,10 +415,11 @@ def test_only_external_deletes_are_counted_once(bench: Bench, ours: str, deletes
     if ours == "put":
         bench.edit(G, g, "phone", "+7(910)1111111")
     else:
-        bench.portals[G].remove("policy", g)
+        bench.systems[G].remove("policy", g)
     bench.sees(G)
     assert [
-        request.op for request in bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).requests
+        request.op
+        for request in bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
     ] == [ours]
     for version in (5, 6):
         ingest_one(bench, Observation(side=E, kind="policy", ref=e, version=version, doc=None), "poll")
@@ -419,14 +430,14 @@ def test_only_external_deletes_are_counted_once(bench: Bench, ours: str, deletes
 def test_counters_record_outcome_of_each_record(bench: Bench) -> None:
     """A known record with no new information counts as unchanged."""
     bench.sees()
-    seen = bench.portals[G].seen("policy", bench.enter(G))
+    seen = bench.systems[G].seen("policy", bench.enter(G))
     bench.hears(seen)
     bench.begins(E)
     unreadable = msgspec.structs.replace(seen, side=E, ref="e", doc={"policyNumber": NUMBER})
     for _ in range(2):
         bench.hears(unreadable)
     query = "SELECT system, account, count FROM books WHERE account NOT IN ('detected', 'delivered')"
-    booked = bench.database.look(lambda tx: tx.execute(query).fetchall())
+    booked = bench.database.read_sync(lambda tx: tx.execute(query).fetchall())
     assert sorted(booked) == [("emias", "invalid", 1), ("emias", "unchanged", 1), ("gosuslugi", "behind", 1)]
 
 
@@ -436,11 +447,11 @@ def test_observed_create_needs_no_read_back_after_lost_response(bench: Bench) ->
     bench.sees()
     task = bench.begins(E)
     bench.to(task, "write", before=False)
-    (e,) = bench.portals[E].refs("policy")
-    bench.hears(bench.portals[E].seen("policy", e))
+    (e,) = bench.systems[E].refs("policy")
+    bench.hears(bench.systems[E].seen("policy", e))
     bench.step(task, Transient(*LOST))
-    bench.settle()
-    bench.hears(bench.portals[E].seen("policy", e))
+    bench.commit_results()
+    bench.hears(bench.systems[E].seen("policy", e))
     assert (bench.row.state, bench.due()) == ("level", [])
 
 
@@ -450,9 +461,9 @@ def test_dead_delivery_resumes_on_next_change(bench: Bench) -> None:
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     bench.step(bench.begins(E), Transient(*LOST))
-    bench.settle()
-    bench.database.do(lambda tx: tx.execute("UPDATE delivery SET state = 'dead'"))
-    bench.hears(bench.portals[E].seen("policy", bench.portals[E].refs("policy")[0]))
+    bench.commit_results()
+    bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET state = 'dead'"))
+    bench.hears(bench.systems[E].seen("policy", bench.systems[E].refs("policy")[0]))
     assert bench.due() == [("emias", "dead")]
     bench.edit(G, g, "phone", "+7(910)2222222")
     bench.sees(G)
@@ -466,16 +477,16 @@ def test_read_back_resumes_once_record_is_valid(bench: Bench, on_the_wire: bool)
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     bench.step(bench.begins(E), Transient(*LOST))
-    bench.settle()
-    bench.portals[E].edit("policy", e, birthDate="вчера")
+    bench.commit_results()
+    bench.systems[E].edit("policy", e, birthDate="вчера")
     bench.clock.at += 60.0
     bench.ends(bench.begins(E))
     assert bench.due() == [("emias", "waiting")]
     if on_the_wire:
         bench.clock.at += 600.0
         bench.begins(E)
-    bench.portals[E].edit("policy", e, birthDate="1985-03-15")
-    bench.hears(bench.portals[E].seen("policy", e))
+    bench.systems[E].edit("policy", e, birthDate="1985-03-15")
+    bench.hears(bench.systems[E].seen("policy", e))
     assert bench.due() == [("emias", "in_flight" if on_the_wire else "due")]
 
 
@@ -484,7 +495,7 @@ def test_change_does_not_shorten_backoff(bench: Bench) -> None:
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     bench.step(bench.begins(E), Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
     bench.edit(G, g, "phone", "+7(910)2222222")
     bench.sees(G)
     assert bench.due() == [("emias", "waiting")]
@@ -495,20 +506,20 @@ def test_record_is_sent_once_its_parent_exists(bench: Bench) -> None:
     g = bench.enter(G)
     bench.sees_all("visit")
     bench.sees()
-    seen = bench.portals[G].seen("policy", g)
+    seen = bench.systems[G].seen("policy", g)
     bench.hears(visit(bench, G, "a"))
     requests = [
         request
         for _ in range(2)
-        for request in bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).requests
+        for request in bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
     ]
     refused = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="", means="unknown_parent")
     outcome = Outcome(flight=requests[1], what=SendResult.REFUSED, error=refused)
-    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
+    bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
     query = "SELECT state, reason FROM delivery WHERE kind = 'visit'"
     waits = (DeliveryState.WAITING, f"{WaitReason.PARENT}:1")
-    assert bench.database.look(lambda tx: tx.execute(query).fetchall()) == [waits]
+    assert bench.database.read_sync(lambda tx: tx.execute(query).fetchall()) == [waits]
     mapping = bench.context.mappings["policy"]
     doc = mapping.write(E, mapping.read(G, seen.doc or {}).fields, None)
     bench.hears(Observation(side=E, kind="policy", ref="e", version=1, doc=doc))
-    assert bench.database.look(lambda tx: tx.execute(query).fetchone())[0] == DeliveryState.DUE
+    assert bench.database.read_sync(lambda tx: tx.execute(query).fetchone())[0] == DeliveryState.DUE

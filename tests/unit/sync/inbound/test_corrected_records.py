@@ -15,8 +15,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.inbound.reassignment import is_correction, reassign_record
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.people import PATIENTS
-from simulation.portals import Flavour
+from simulation.stepped_systems import Behavior
+from simulation.stepped_users import PATIENTS
 from unit.sync.test_exchange_rules import Bench, E, G
 
 ANNA, BORIS, *_ = PATIENTS
@@ -24,15 +24,15 @@ ANNA, BORIS, *_ = PATIENTS
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Flavour())
+    one = Bench(tmp_path, Behavior())
     yield one
     one.close()
 
 
 def synchronize(bench: Bench, kind: str, side: Side = E) -> Fields:
     """Enter Anna's record on `side`, synchronize it and return its fields."""
-    fields = bench.people.fresh(kind, ANNA)
-    bench.portals[side].put(kind, bench.people.document(kind, side, fields))
+    fields = bench.users.new_fields(kind, ANNA)
+    bench.systems[side].put(kind, bench.users.document(kind, side, fields))
     for _ in range(2):
         bench.sees_all(kind)
         for to in BOTH:
@@ -45,8 +45,8 @@ def synchronize(bench: Bench, kind: str, side: Side = E) -> Fields:
 def next_version(bench: Bench, fields: Fields, side: Side = E, **changes: Any) -> MappedObservation:
     """Return the next version of the record, assigned to Boris and with the given changes."""
     kind, state = bench.row.pair.kind, bench.row.pair.side(side)
-    doc = bench.people.document(kind, side, fields | {"policy_number": BORIS} | changes)
-    seen = bench.portals[side].seen(kind, str(state.ref))
+    doc = bench.users.document(kind, side, fields | {"policy_number": BORIS} | changes)
+    seen = bench.systems[side].seen(kind, str(state.ref))
     return bench.context.map_observation(msgspec.structs.replace(seen, doc=doc, version=state.version + 1))
 
 
@@ -62,7 +62,7 @@ def in_work(bench: Bench, act: Callable[[UnitOfWork], Any], *, keep: bool = Fals
             work.commit()
         return result
 
-    return (bench.database.do if keep else bench.database.look)(run)
+    return (bench.database.write_sync if keep else bench.database.read_sync)(run)
 
 
 def corrected(bench: Bench, seen: MappedObservation, change: Callable[[Any], None] = lambda _: None) -> bool:
@@ -79,7 +79,7 @@ def corrected(bench: Bench, seen: MappedObservation, change: Callable[[Any], Non
 def test_different_time_slot_is_a_different_visit(bench: Bench) -> None:
     fields = synchronize(bench, "visit")
     assert corrected(bench, next_version(bench, fields))
-    assert not corrected(bench, next_version(bench, fields, **bench.people.hour()))
+    assert not corrected(bench, next_version(bench, fields, **bench.users.time_slot()))
 
 
 def test_newer_version_with_only_patient_changed_is_a_correction(bench: Bench) -> None:

@@ -16,8 +16,8 @@ from medmost.store.controls.trials import Trial
 from medmost.store.records import links
 from medmost.sync.inbound import ingest
 from medmost.sync.pairs.context import Context
-from simulation.people import CREATED_AT, KINDS, PATIENTS, STRANGER, Lineage, People
-from simulation.world import HandClock, InlineDatabase, template
+from simulation.stepped_users import CREATED_AT, KINDS, PATIENTS, UNLINKED_PATIENT, Lineage, Users
+from simulation.stepped_world import InlineDatabase, ManualClock, database_template
 
 MAPPINGS = load_mappings()
 SLOTS, SIZE, PAGES = 12, 40, 4
@@ -37,12 +37,14 @@ def test_fast_path_stores_same_rows_as_general_path(tmp_path: Path, monkeypatch:
 
 def page(chance: Random, number: int) -> list[Observation]:
     """Return a page in which some records share an ID or a natural key, or are deleted or canceled."""
-    people = People({name: MAPPINGS[name] for name in KINDS}, Lineage(count=1000 * number))
-    people.hours = 100 * number
+    people = Users({name: MAPPINGS[name] for name in KINDS}, Lineage(count=1000 * number))
+    people.slot_count = 100 * number
     records: list[Observation] = []
     for index in range(SIZE):
         kind, ref = chance.choice(KINDS), f"{number}-{index}"
-        fields = people.fresh(kind, chance.choice((*PATIENTS, f"77564108341{chance.randrange(10**5):05d}")))
+        fields = people.new_fields(
+            kind, chance.choice((*PATIENTS, f"77564108341{chance.randrange(10**5):05d}"))
+        )
         if kind == "visit" and chance.random() < 0.2:
             fields["status"] = "cancelled"
         sides = chance.sample(BOTH, chance.choice((1, 2))) if len(CREATED_AT[kind]) == 2 else CREATED_AT[kind]
@@ -77,9 +79,9 @@ def slot(side: Side, chance: Random) -> Observation:
 def stored_rows(folder: Path, pages: list[list[Observation]]) -> dict[str, list[Any]]:
     """Ingest the pages, one side at a time as in polling, and return all database rows."""
     folder.mkdir()
-    (folder / "state").write_bytes(template())
+    (folder / "state").write_bytes(database_template())
     cipher, database = Cipher(bytes(32), bytes), InlineDatabase(folder / "state")
-    context = Context(MAPPINGS, cipher, HandClock(), Random(1))
+    context = Context(MAPPINGS, cipher, ManualClock(), Random(1))
 
     def prepare(tx: Any) -> None:
         for kind, stage in (("visit", "double-entry"), ("result", "shadow"), ("slot", "full")):
@@ -95,7 +97,7 @@ def stored_rows(folder: Path, pages: list[list[Observation]]) -> dict[str, list[
             stage_at=1.0,
         )
         trials.save(tx, trial)
-        for patient in set(PATIENTS) - {STRANGER}:
+        for patient in set(PATIENTS) - {UNLINKED_PATIENT}:
             links.add(
                 tx,
                 cipher,
@@ -106,17 +108,17 @@ def stored_rows(folder: Path, pages: list[list[Observation]]) -> dict[str, list[
                 at=1.0,
             )
 
-    database.do(prepare)
+    database.write_sync(prepare)
     for observations in pages:
         for side in BOTH:
             part = [one for one in observations if one.side is side]
-            database.do(lambda tx, part=part: ingest.ingest_list_page(tx, context, part, act="poll"))
+            database.write_sync(lambda tx, part=part: ingest.ingest_list_page(tx, context, part, act="poll"))
     tables = "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'"
-    stored = database.look(
+    stored = database.read_sync(
         lambda tx: {
             name: sorted(map(repr, tx.execute(f"SELECT * FROM {name}")))  # noqa: S608  # trusted table names
             for (name,) in tx.execute(tables).fetchall()
         }
     )
-    database.shut()
+    database.close_sync()
     return stored

@@ -13,7 +13,7 @@ from medmost.domain.record import BOTH, Doc, Observation
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import MIN_SAMPLE_SIZE, ingest_list_page
 from medmost.sync.pairs.context import Context, MappedObservation
-from simulation.portals import Flavour
+from simulation.stepped_systems import Behavior
 from unit.sync.test_exchange_rules import Bench, G
 
 COUNT = 200
@@ -21,7 +21,7 @@ COUNT = 200
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Flavour())
+    one = Bench(tmp_path, Behavior())
     yield one
     one.close()
 
@@ -29,7 +29,7 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
 @pytest.fixture
 def listed(bench: Bench) -> list[Observation]:
     """Synchronize many policies and return the Gosuslugi list of them."""
-    people = [bench.people.fresh("policy", f"77564108{number:08d}") for number in range(COUNT)]
+    people = [bench.users.new_fields("policy", f"77564108{number:08d}") for number in range(COUNT)]
     for side in BOTH:
         page = [
             Observation(
@@ -37,22 +37,22 @@ def listed(bench: Bench) -> list[Observation]:
                 kind="policy",
                 ref=f"{number}",
                 version=1,
-                doc=bench.people.document("policy", side, one),
+                doc=bench.users.document("policy", side, one),
             )
             for number, one in enumerate(people)
         ]
         ingest_page(bench, page)
-    assert bench.database.look(lambda tx: tx.execute("SELECT DISTINCT state FROM pair").fetchall()) == [
+    assert bench.database.read_sync(lambda tx: tx.execute("SELECT DISTINCT state FROM pair").fetchall()) == [
         ("level",)
     ]
     return [
-        msgspec.structs.replace(one, side=G, doc=bench.people.document("policy", G, fields))
+        msgspec.structs.replace(one, side=G, doc=bench.users.document("policy", G, fields))
         for one, fields in zip(page, people, strict=True)
     ]
 
 
 def ingest_page(bench: Bench, page: Sequence[Observation]) -> int:
-    return bench.database.do(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number
+    return bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number
 
 
 def changed(one: Observation, **values: str) -> Observation:
@@ -98,9 +98,9 @@ def test_retried_transaction_maps_nothing_twice(bench: Bench, listed: list[Obser
         raise ZeroDivisionError
 
     with pytest.raises(ZeroDivisionError):
-        bench.database.do(fails)
+        bench.database.write_sync(fails)
     before = dict(mapped)
-    assert bench.database.do(page) == COUNT
+    assert bench.database.write_sync(page) == COUNT
     assert len(before) == COUNT
     assert all(mapped[index] is one for index, one in before.items())
 
@@ -111,12 +111,12 @@ def test_known_unchanged_records_are_counted_but_not_mapped(bench: Bench, listed
 
     def counted() -> Counter[str]:
         query = "SELECT account, SUM(count) FROM books WHERE system = 'gosuslugi' GROUP BY account"
-        return Counter(dict(bench.database.look(lambda tx: tx.execute(query).fetchall())))
+        return Counter(dict(bench.database.read_sync(lambda tx: tx.execute(query).fetchall())))
 
     before = counted()
     mapped: dict[int, MappedObservation] = {}
     page, left_out = [*headers[:7], new, *headers[8:100]], {(G, "policy"): COUNT - 100}
-    learned = bench.database.do(
+    learned = bench.database.write_sync(
         lambda tx: ingest_list_page(tx, bench.context, page, act="poll", mapped=mapped, unchanged=left_out)
     ).number
     now = counted()
@@ -133,9 +133,9 @@ def test_record_changed_by_another_process_is_found_by_key(bench: Bench, listed:
     def page(tx: Transaction) -> int:
         return ingest_list_page(tx, bench.context, listed[:1], act="poll", mapped=mapped).number
 
-    bench.database.do(page)
+    bench.database.write_sync(page)
     assert mapped[0].key_index is None
-    bench.database.do(lambda tx: tx.execute("UPDATE pair SET state = 'conflict'"))
-    bench.database.do(page)
+    bench.database.write_sync(lambda tx: tx.execute("UPDATE pair SET state = 'conflict'"))
+    bench.database.write_sync(page)
     assert mapped[0].key_index is not None
     assert mapped[0].patient_index is not None

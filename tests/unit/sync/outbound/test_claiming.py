@@ -31,16 +31,16 @@ from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.people import STRANGER
-from simulation.portals import Flavour
-from simulation.world import CIPHER
+from simulation.stepped_systems import Behavior
+from simulation.stepped_users import UNLINKED_PATIENT
+from simulation.stepped_world import CIPHER
 from support.console.conflicts import listed_conflicts
 from unit.sync.test_exchange_rules import LOST, NUMBER, Bench, E, G
 
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    item = Bench(tmp_path, Flavour())
+    item = Bench(tmp_path, Behavior())
     yield item
     item.close()
 
@@ -56,19 +56,19 @@ def due(bench: Bench) -> Bench:
 def visits(bench: Bench, number: int, patient: str = NUMBER) -> None:
     """Create `number` Gosuslugi visits that are missing from EMIAS."""
     for _ in range(number):
-        fields = bench.people.fresh("visit", patient)
-        bench.portals[G].put("visit", bench.people.document("visit", G, fields))
+        fields = bench.users.new_fields("visit", patient)
+        bench.systems[G].put("visit", bench.users.document("visit", G, fields))
     bench.sees_all("visit")
 
 
 def claims(bench: Bench, **more: Any) -> list[Request]:
     limit = more.pop("limit", 5)
-    return bench.database.do(lambda tx: claim(tx, bench.context, E, limit, **more)).requests
+    return bench.database.write_sync(lambda tx: claim(tx, bench.context, E, limit, **more)).requests
 
 
 def waits(bench: Bench) -> list[str]:
     query = "SELECT reason FROM delivery WHERE state = 'waiting'"
-    return [reason for (reason,) in bench.database.look(lambda tx: tx.execute(query).fetchall())]
+    return [reason for (reason,) in bench.database.read_sync(lambda tx: tx.execute(query).fetchall())]
 
 
 def edit_pair(bench: Bench, change: Callable[[PairRow], None], *, plans: bool = False) -> None:
@@ -83,22 +83,22 @@ def edit_pair(bench: Bench, change: Callable[[PairRow], None], *, plans: bool = 
             replan(work, work.rows[1])
         work.commit()
 
-    bench.database.do(write)
+    bench.database.write_sync(write)
 
 
 # ---------------------------------------------------------------- blocked deliveries
 def test_nothing_is_sent_to_paused_system(due: Bench) -> None:
-    due.database.do(lambda tx: settings.pause_system(tx, "emias", True))
+    due.database.write_sync(lambda tx: settings.pause_system(tx, "emias", True))
     assert claims(due) == []
 
 
 def test_claim_without_capacity_is_not_journaled(due: Bench) -> None:
     assert claims(due, limit=0) == []
-    assert due.database.look(lambda tx: journal.newest(tx, act="claim")) == []
+    assert due.database.read_sync(lambda tx: journal.newest(tx, act="claim")) == []
 
 
 def test_patients_outside_rollout_percentage_wait(due: Bench) -> None:
-    due.database.do(lambda tx: stages.set_stage(tx, "policy", "roll-out:1"))
+    due.database.write_sync(lambda tx: stages.set_stage(tx, "policy", "roll-out:1"))
     assert (claims(due), waits(due)) == ([], [WaitReason.STAGE])
 
 
@@ -113,7 +113,9 @@ def test_kind_waits_while_its_records_are_merged_again(due: Bench, side: Side) -
     """Only deliveries to the same system wait, and other kinds continue."""
     visits(due, 1)
     task = Task(side, "policy", "phone", JournalPosition(0.0), due.clock.at)
-    due.database.do(lambda tx: settings.set_setting(tx, TASKS_SETTING, msgspec.json.encode([task]).decode()))
+    due.database.write_sync(
+        lambda tx: settings.set_setting(tx, TASKS_SETTING, msgspec.json.encode([task]).decode())
+    )
     kinds = [claimed.kind for claimed in claims(due, choose=lambda tx, kinds, room, take: take([1, 2]))]
     assert kinds == (["visit"] if side is E else ["policy", "visit"])
     assert waits(due) == ([WaitReason.HELD_FIELD] if side is E else [])
@@ -122,16 +124,16 @@ def test_kind_waits_while_its_records_are_merged_again(due: Bench, side: Side) -
 def test_nothing_is_sent_after_link_ends(bench: Bench) -> None:
     """The delivery became due before the link ended (rule: linked-only)."""
     visits(bench, 1)
-    bench.database.do(lambda tx: tx.execute("DELETE FROM link"))
+    bench.database.write_sync(lambda tx: tx.execute("DELETE FROM link"))
     assert (claims(bench), bench.due()) == ([], [])
 
 
 def test_visit_requested_by_patient_is_sent_without_link(bench: Bench) -> None:
     bench.sees_all("visit")
-    doc = bench.people.document("visit", G, bench.people.fresh("visit", STRANGER))
+    doc = bench.users.document("visit", G, bench.users.new_fields("visit", UNLINKED_PATIENT))
     seen = bench.context.map_observation(Observation(side=G, kind="visit", ref="a", version=1, doc=doc))
     seen.asked = True
-    bench.database.do(lambda tx: ingest_mapped(tx, bench.context, [seen], act=CITIZEN_REQUEST))
+    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [seen], act=CITIZEN_REQUEST))
     assert [claimed.op for claimed in claims(bench)] == ["create"]
 
 
@@ -145,26 +147,26 @@ def test_decision_is_sent_after_undo_period(due: Bench, seconds: float, reasons:
 def test_only_creates_wait_for_first_full_read(bench: Bench) -> None:
     """The counterpart of a new record may not have been read yet. Existing records can be updated."""
     g = bench.enter(G)
-    bench.hears(bench.portals[G].seen("policy", g))
+    bench.hears(bench.systems[G].seen("policy", g))
     assert (claims(bench), waits(bench)) == ([], [WaitReason.FIRST_READING])
     mapping = bench.context.mappings["policy"]
     doc = mapping.write(E, mapping.read(G, bench.shown(G)).fields, None)
     bench.hears(Observation(side=E, kind="policy", ref="e", version=1, doc=doc))
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.hears(bench.portals[G].seen("policy", g))
+    bench.hears(bench.systems[G].seen("policy", g))
     assert [claimed.op for claimed in claims(bench)] == ["put"]
 
 
 def test_copy_of_previous_patient_is_deleted_without_link(bench: Bench) -> None:
     """rule: patient-stays"""
     bench.sees_all("result")
-    fields = bench.people.fresh("result", NUMBER)
+    fields = bench.users.new_fields("result", NUMBER)
     for side, ref in ((E, "e"), (G, "a")):
-        doc = bench.people.document("result", side, fields)
+        doc = bench.users.document("result", side, fields)
         bench.hears(Observation(side=side, kind="result", ref=ref, version=1, doc=doc))
     edit_pair(bench, lambda row: detach_record(row.pair, E, copied=True), plans=True)
-    bench.database.do(lambda tx: tx.execute("DELETE FROM link"))
-    requests = bench.database.do(lambda tx: claim(tx, bench.context, G, 5)).requests
+    bench.database.write_sync(lambda tx: tx.execute("DELETE FROM link"))
+    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5)).requests
     assert [(claimed.op, claimed.ref) for claimed in requests] == [("delete", "a")]
 
 
@@ -197,12 +199,12 @@ def test_field_changed_alternately_by_both_systems_causes_conflict(bench: Bench)
 
 # ---------------------------------------------------------------- changes approved during a safety stop
 def stopped(bench: Bench, kind: str = "policy") -> Brake:
-    bench.database.do(lambda tx: brakes.hold(tx, "MM-BRAKE-RULES", kind=kind, at=bench.clock.at))
-    return bench.database.look(brakes.standing)[-1]
+    bench.database.write_sync(lambda tx: brakes.hold(tx, "MM-BRAKE-RULES", kind=kind, at=bench.clock.at))
+    return bench.database.read_sync(brakes.standing)[-1]
 
 
 def let_through(bench: Bench, stop: Brake, delivery: str, *, deletes: bool = False) -> None:
-    bench.database.do(lambda tx: held_changes.let_through(tx, stop, [delivery], deletes=deletes))
+    bench.database.write_sync(lambda tx: held_changes.let_through(tx, stop, [delivery], deletes=deletes))
 
 
 @pytest.mark.parametrize(("held", "pairs"), [(0, [2]), (5, [])])
@@ -221,7 +223,7 @@ def test_stop_of_one_kind_does_not_block_others(due: Bench) -> None:
     """The visit was approved during a stop that has since ended."""
     visits(due, 1)
     let_through(due, stopped(due, "visit"), "2.emias")
-    due.database.do(lambda tx: brakes.release(tx, brakes.standing(tx), "", due.clock.at))
+    due.database.write_sync(lambda tx: brakes.release(tx, brakes.standing(tx), "", due.clock.at))
     stopped(due)
     assert [claimed.kind for claimed in claims(due)] == ["visit"]
 
@@ -229,7 +231,7 @@ def test_stop_of_one_kind_does_not_block_others(due: Bench) -> None:
 def test_record_held_by_another_stop_does_not_block_others(due: Bench) -> None:
     visits(due, 1)
     let_through(due, stopped(due), "1.emias")
-    due.database.do(lambda tx: brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=due.clock.at))
+    due.database.write_sync(lambda tx: brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=due.clock.at))
     let_through(due, stopped(due, "visit"), "2.emias")
     assert [claimed.kind for claimed in claims(due)] == ["visit"]
 
@@ -241,7 +243,7 @@ def test_update_that_became_a_delete_is_held_again(bench: Bench, deletes: bool) 
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.sees(G)
     let_through(bench, stopped(bench), "1.emias", deletes=deletes)
-    bench.portals[G].remove("policy", g)
+    bench.systems[G].remove("policy", g)
     bench.sees(G)
     assert [claimed.op for claimed in claims(bench)] == (["delete"] if deletes else [])
     assert (claims(bench), bench.due()) == ([], [("emias", "in_flight" if deletes else "due")])
@@ -264,9 +266,9 @@ def test_non_personal_records_have_no_patient_limit(bench: Bench, monkeypatch: p
     mapping = load_mappings()["organization"]
     monkeypatch.setitem(bench.context.mappings, "organization", mapping)
     bench.sees_all("policy")
-    bench.database.do(lambda tx: stages.set_stage(tx, "organization", "full"))
-    bench.database.do(lambda tx: cursors.start_cycle(tx, "gosuslugi", "organization", 1.0))
-    bench.database.do(lambda tx: cursors.finish_cycle(tx, "gosuslugi", "organization", 1.0))
+    bench.database.write_sync(lambda tx: stages.set_stage(tx, "organization", "full"))
+    bench.database.write_sync(lambda tx: cursors.start_cycle(tx, "gosuslugi", "organization", 1.0))
+    bench.database.write_sync(lambda tx: cursors.finish_cycle(tx, "gosuslugi", "organization", 1.0))
     fields = {rule.name: rule.example for rule in mapping.rule.fields}
     for number in range(3):
         doc = mapping.write(E, fields | {"oid": f"1.2.643.5.1.13.13.12.2.77.{number}"}, None)
@@ -276,14 +278,14 @@ def test_non_personal_records_have_no_patient_limit(bench: Bench, monkeypatch: p
         places.leave("organization", bench.clock.at)
         places.finish_request("organization", bench.clock.at, bench.clock.at)
     slots = SlotsSnapshot(places, {}, {})
-    requests = bench.database.do(lambda tx: claim(tx, bench.context, G, 5, wire=slots)).requests
+    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5, wire=slots)).requests
     assert len(requests) == 3
 
 
 @pytest.mark.parametrize(("kinds", "limit", "more"), [(1, 5, False), (1, 1, True), (2, 5, True)])
 def test_claim_reports_whether_more_work_may_be_due(due: Bench, kinds: int, limit: int, more: bool) -> None:
     visits(due, kinds - 1)
-    assert due.database.do(lambda tx: claim(tx, due.context, E, limit)).more is more
+    assert due.database.write_sync(lambda tx: claim(tx, due.context, E, limit)).more is more
 
 
 def test_kind_without_free_slots_waits(due: Bench) -> None:
@@ -299,7 +301,7 @@ def test_request_that_outlives_its_lease_is_not_sent_twice(due: Bench) -> None:
     assert due.due() == [("emias", "in_flight")]
     response = Observation(side=E, kind="policy", ref="e", version=1, doc=claimed.doc, origin=claimed.origin)
     outcome = Outcome(flight=claimed, what=SendResult.OK, seen=response)
-    due.database.do(lambda tx: apply_results(tx, due.context, [outcome], lambda: 0.5))
+    due.database.write_sync(lambda tx: apply_results(tx, due.context, [outcome], lambda: 0.5))
     assert (due.row.state, due.due()) == ("level", [])
 
 
@@ -318,17 +320,17 @@ def test_delivery_claimed_by_another_process_waits_for_local_request(due: Bench)
 def test_losing_value_is_recorded_when_winner_is_sent(bench: Bench) -> None:
     """Gosuslugi owns the phone number and EMIAS owns the insurer (rule: owner-decides)."""
     g, e = bench.level()
-    bench.portals[G].edit("policy", g, **{"Телефон": "+7(910)1111111", "Страховая организация": "Первая"})
+    bench.systems[G].edit("policy", g, **{"Телефон": "+7(910)1111111", "Страховая организация": "Первая"})
     insurer = {**bench.shown(E, e)["insurer"], "name": "Вторая"}
-    bench.portals[E].edit("policy", e, phone="+79102222222", insurer=insurer)
+    bench.systems[E].edit("policy", e, phone="+79102222222", insurer=insurer)
     bench.sees()
     assert [claimed.doc["phone"] for claimed in claims(bench) if claimed.doc] == ["+79101111111"]
-    decided = bench.database.look(lambda tx: listed_conflicts(tx, CIPHER, "decided"))
+    decided = bench.database.read_sync(lambda tx: listed_conflicts(tx, CIPHER, "decided"))
     assert [(item.field, item.gosuslugi, item.emias) for item in decided] == [
         ("phone", "+79101111111", "+79102222222")
     ]
     bench.deliver(G)
-    decided = bench.database.look(lambda tx: listed_conflicts(tx, CIPHER, "decided"))
+    decided = bench.database.read_sync(lambda tx: listed_conflicts(tx, CIPHER, "decided"))
     assert sorted((item.field, item.emias) for item in decided) == [
         ("insurer_name", "Вторая"),
         ("phone", "+79102222222"),
@@ -338,7 +340,7 @@ def test_losing_value_is_recorded_when_winner_is_sent(bench: Bench) -> None:
 # ---------------------------------------------------------------- retries
 def lose_request(bench: Bench) -> None:
     bench.step(bench.begins(E), Transient(*LOST))
-    bench.settle()
+    bench.commit_results()
 
 
 @pytest.mark.parametrize("meanwhile", ["nothing", "source deleted", "pair held", "visit cancelled"])
@@ -346,11 +348,11 @@ def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile:
     """rule: look-before-repeat"""
     visits(bench, 1)
     lose_request(bench)
-    (ref,) = bench.portals[G].refs("visit")
+    (ref,) = bench.systems[G].refs("visit")
     if meanwhile == "source deleted":
-        bench.portals[G].remove("visit", ref)
+        bench.systems[G].remove("visit", ref)
     elif meanwhile == "visit cancelled":
-        bench.portals[G].edit("visit", ref, **{"Статус записи": "Отклонена"})
+        bench.systems[G].edit("visit", ref, **{"Статус записи": "Отклонена"})
     elif meanwhile == "pair held":
         edit_pair(bench, lambda row: setattr(row.pair, "hold", Hold.QUARANTINED))
     bench.sees_all("visit")
@@ -395,7 +397,7 @@ def test_only_request_that_reached_system_counts_as_retry(
 ) -> None:
     """Each system has a limited retry budget."""
     query = "UPDATE delivery SET attempts = ?, reason = ?"
-    due.database.do(lambda tx: tx.execute(query, (tries, reason.value)))
+    due.database.write_sync(lambda tx: tx.execute(query, (tries, reason.value)))
     assert [claimed.repeat for claimed in claims(due)] == [repeat]
 
 
@@ -411,7 +413,7 @@ def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
         assert (claimed.op, claimed.origin) == ("put", None)
         error = Transient("MM-SYS-DOWN", "", "", arrived=False)
         outcome = Outcome(flight=claimed, what=SendResult.WAIT, error=error)
-        bench.database.do(
+        bench.database.write_sync(
             lambda tx, outcome=outcome: apply_results(tx, bench.context, [outcome], lambda: 0.5)
         )
         bench.clock.at += 600.0
@@ -424,7 +426,7 @@ def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
 
 def test_delete_needs_no_document(bench: Bench) -> None:
     g, _ = bench.level()
-    bench.portals[G].remove("policy", g)
+    bench.systems[G].remove("policy", g)
     bench.sees(G)
     assert [(claimed.op, claimed.doc, claimed.base) for claimed in claims(bench)] == [("delete", None, None)]
 
@@ -443,7 +445,9 @@ def test_create_retains_idempotency_key_until_done(due: Bench) -> None:
         keys.append(claimed.key)
         error = Transient("MM-SYS-DOWN", "", "", arrived=False)
         outcome = Outcome(flight=claimed, what=SendResult.WAIT, error=error)
-        due.database.do(lambda tx, outcome=outcome: apply_results(tx, due.context, [outcome], lambda: 0.5))
+        due.database.write_sync(
+            lambda tx, outcome=outcome: apply_results(tx, due.context, [outcome], lambda: 0.5)
+        )
         due.clock.at += 600.0
     assert keys[0] == keys[1]
 
@@ -452,13 +456,13 @@ def test_create_retains_idempotency_key_until_done(due: Bench) -> None:
 def request(bench: Bench) -> Doc:
     """Synchronize a request, add a history row in EMIAS and return the Gosuslugi document."""
     bench.sees_all("request")
-    doc = bench.people.document("request", G, bench.people.fresh("request", NUMBER))
+    doc = bench.users.document("request", G, bench.users.new_fields("request", NUMBER))
     bench.hears(Observation(side=G, kind="request", ref="g", version=1, doc=doc))
     (claimed,) = claims(bench)
-    longer = bench.people.with_row(E, claimed.doc or {}, 3)
+    longer = bench.users.with_row(E, claimed.doc or {}, 3)
     response = Observation(side=E, kind="request", ref="e", version=1, doc=longer, origin=claimed.origin)
     outcome = Outcome(flight=claimed, what=SendResult.OK, seen=response)
-    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
+    bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
     return doc
 
 
@@ -468,12 +472,12 @@ def test_new_history_rows_record_their_channel(bench: Bench, shown: bool, noted:
     request(bench)
     if not shown:  # the portal no longer has any of the rows
         edit_pair(bench, lambda row: (row.pair.gosuslugi.now or {}).update(history=None))
-    assert len(bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).requests) == 1
+    assert len(bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests) == 1
     assert list(bench.row.pair.row_channels.values()) == [bench.context.kind("request").channel] * noted
 
 
 def test_rows_sent_to_emias_need_no_channel(bench: Bench) -> None:
-    newer = bench.people.with_row(G, request(bench), 4)
+    newer = bench.users.with_row(G, request(bench), 4)
     bench.hears(Observation(side=G, kind="request", ref="g", version=2, doc=newer))
     assert [claimed.op for claimed in claims(bench)] == ["put"]
     assert bench.row.pair.row_channels == {}

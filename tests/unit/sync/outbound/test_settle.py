@@ -28,13 +28,13 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.waits import pending_parent
 from medmost.systems.contract import Accepted, Unready
-from simulation.portals import Flavour
+from simulation.stepped_systems import Behavior
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
 
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    item = Bench(tmp_path, Flavour())
+    item = Bench(tmp_path, Behavior())
     yield item
     item.close()
 
@@ -47,29 +47,29 @@ def created(bench: Bench) -> Request:
 
 
 def claimed(bench: Bench) -> Request:
-    (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, E, 1)).requests
+    (flight,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
     return flight
 
 
 def apply_result(bench: Bench, flight: Request, what: SendResult, **more: Any) -> None:
     outcome = Outcome(flight=flight, what=what, **more)
-    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
+    bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
 def waiting(bench: Bench, pair: int = 1) -> tuple[DeliveryState, str] | None:
-    row: Delivery | None = bench.database.look(lambda tx: of_pairs(tx, [pair])).get((pair, E.value))
+    row: Delivery | None = bench.database.read_sync(lambda tx: of_pairs(tx, [pair])).get((pair, E.value))
     return None if row is None else (row.state, row.reason)
 
 
 def set_attempts(bench: Bench, times: int, reason: WaitReason) -> None:
     """Set the number of attempts and the reason for which they failed."""
     query = "UPDATE delivery SET attempts = ?, reason = ?"
-    bench.database.do(lambda tx: tx.execute(query, (times, reason.value)))
+    bench.database.write_sync(lambda tx: tx.execute(query, (times, reason.value)))
 
 
 def not_before(bench: Bench) -> float:
     query = "SELECT not_before FROM delivery"
-    return float(bench.database.look(lambda tx: tx.execute(query).fetchone()[0]))
+    return float(bench.database.read_sync(lambda tx: tx.execute(query).fetchone()[0]))
 
 
 def response(bench: Bench, flight: Request, ref: str = "made") -> Observation:
@@ -136,7 +136,7 @@ def test_result_after_lease_expiry_does_not_change_delivery(bench: Bench) -> Non
     """rule: one-request-at-a-time"""
     flight = created(bench)
     bench.clock.at += bench.context.lease + 1.0
-    bench.database.do(lambda tx: tx.execute("UPDATE delivery SET state = 'due'"))
+    bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET state = 'due'"))
     apply_result(bench, flight, SendResult.LATE)
     assert waiting(bench) == (DeliveryState.DUE, "")
 
@@ -154,7 +154,7 @@ def test_created_record_bound_to_another_pair_holds_both(bench: Bench) -> None:
     flight = created(bench)
     bench.enter(E, "7756410834100003")
     bench.sees(E)
-    (taken,) = bench.portals[E].refs("policy")
+    (taken,) = bench.systems[E].refs("policy")
     apply_result(bench, flight, SendResult.OK, seen=response(bench, flight, taken))
     assert [row.pair.hold for row in bench.rows()] == [Hold.DUPLICATE, Hold.DUPLICATE]
 
@@ -164,7 +164,7 @@ def test_read_back_of_other_pairs_record_waits(bench: Bench) -> None:
     flight = created(bench)
     bench.enter(E, "7756410834100003")
     bench.sees(E)
-    (taken,) = bench.portals[E].refs("policy")
+    (taken,) = bench.systems[E].refs("policy")
     apply_result(bench, flight, SendResult.SEEN, seen=response(bench, flight, taken))
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.BOUND)
 
@@ -216,7 +216,7 @@ def test_accepted_write_already_observed_unblocks_next(bench: Bench) -> None:
     """A change that the source made in the meantime is due immediately."""
     flight = created(bench)
     bench.hears(response(bench, flight))
-    bench.edit(G, bench.portals[G].refs("policy")[0], "phone", "+7(910)1111111")
+    bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)1111111")
     bench.sees(G)
     apply_result(bench, flight, SendResult.ACCEPTED)
     assert waiting(bench) == (DeliveryState.DUE, "")
@@ -225,13 +225,13 @@ def test_accepted_write_already_observed_unblocks_next(bench: Bench) -> None:
 # ---------------------------------------------------------------- responses that are no longer awaited
 def counter(bench: Bench, account: str) -> int:
     query = "SELECT COALESCE(SUM(count), 0) FROM books WHERE account = ?"
-    return int(bench.database.look(lambda tx: tx.execute(query, (account,)).fetchone()[0]))
+    return int(bench.database.read_sync(lambda tx: tx.execute(query, (account,)).fetchone()[0]))
 
 
 def test_response_after_lost_lease_is_not_counted_as_delivery(bench: Bench) -> None:
     """The returned record is ingested like any other (rule: one-request-at-a-time)."""
     flight = created(bench)
-    bench.database.do(lambda tx: tx.execute("UPDATE delivery SET token = token + 1"))
+    bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET token = token + 1"))
     apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
     assert (bench.row.pair.emias.ref, counter(bench, "delivered")) == ("made", 0)
 
@@ -240,7 +240,7 @@ def test_update_confirmed_by_poll_unblocks_next(bench: Bench) -> None:
     flight, shown = changed(bench)
     bench.hears(shown)
     assert bench.row.pair.emias.sent is None
-    bench.edit(G, bench.portals[G].refs("policy")[0], "phone", "+7(910)2222222")
+    bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)2222222")
     bench.sees(G)
     apply_result(bench, flight, SendResult.OK, seen=shown)
     assert waiting(bench) == (DeliveryState.DUE, "")
@@ -249,7 +249,7 @@ def test_update_confirmed_by_poll_unblocks_next(bench: Bench) -> None:
 def test_response_for_erased_pair_is_ingested_as_new_record(bench: Bench) -> None:
     flight = created(bench)
     for query in ("DELETE FROM delivery", "DELETE FROM alias", "DELETE FROM pair"):
-        bench.database.do(lambda tx, query=query: tx.execute(query))
+        bench.database.write_sync(lambda tx, query=query: tx.execute(query))
     apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
     assert [(row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()] == [(None, "made")]
 
@@ -291,7 +291,7 @@ def test_read_back_is_not_treated_as_response(bench: Bench) -> None:
 def test_record_reentered_during_delete_is_recreated(bench: Bench) -> None:
     """rule: own-delete-is-nobodys"""
     g, e = bench.level()
-    bench.portals[G].remove("policy", g)
+    bench.systems[G].remove("policy", g)
     bench.sees(G)
     flight = claimed(bench)
     bench.enter(G)
@@ -326,8 +326,8 @@ def test_update_with_outdated_schema_is_rebuilt(bench: Bench) -> None:
 
 def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **more: Any) -> Observation:
     """Return a visit observation. All visits of one bench have the same doctor and time."""
-    hour = bench.__dict__.setdefault("hour", bench.people.fresh("visit", NUMBER))
-    doc = bench.people.document("visit", side, hour | {"policy_number": patient} | more)
+    hour = bench.__dict__.setdefault("hour", bench.users.new_fields("visit", NUMBER))
+    doc = bench.users.document("visit", side, hour | {"policy_number": patient} | more)
     return Observation(side=side, kind="visit", ref=ref, version=1, doc=doc)
 
 
@@ -397,7 +397,7 @@ def test_response_for_another_organization_is_only_retried(bench: Bench) -> None
         (flight,) = claim(tx, bench.context, G, 1).requests
         return flight
 
-    apply_result(bench, bench.database.do(begin), SendResult.OTHER)
+    apply_result(bench, bench.database.write_sync(begin), SendResult.OTHER)
     assert (bench.row.pair.hold, bench.due()) == (None, [("gosuslugi", "waiting")])
 
 
@@ -534,9 +534,9 @@ def test_visit_waits_until_previous_patients_copy_is_deleted(
         replan(work, work.rows[1])
         work.commit()
 
-    bench.database.do(corrected)
+    bench.database.write_sync(corrected)
     bench.hears(visit(bench, G, "b"))
-    flights = bench.database.do(lambda tx: claim(tx, bench.context, E, 5)).requests
+    flights = bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 5)).requests
     apply_result(bench, next(flight for flight in flights if flight.pair == 2), SendResult.TWIN)
     assert waiting(bench, 2) == (DeliveryState.WAITING, reason)
 
@@ -558,7 +558,7 @@ def test_unsent_first_attempt_is_discarded(bench: Bench, what: str, again: bool)
 def test_delivery_is_retried_soon_during_outage(bench: Bench, arrived: bool, seconds: float) -> None:
     """In contrast, a write that reaches the system and fails gets an increasing backoff."""
     flight = created(bench)
-    bench.database.do(lambda tx: tx.execute("UPDATE delivery SET attempts = 25"))
+    bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET attempts = 25"))
     apply_result(bench, flight, SendResult.WAIT, error=Transient("MM-X", "", "", arrived=arrived))
     assert not_before(bench) - bench.clock.at == seconds
 
@@ -588,7 +588,7 @@ def test_persistently_busy_system_counts_as_rejection(bench: Bench) -> None:
 
 def test_retry_delay_uses_jitter_of_context(bench: Bench) -> None:
     outcome = Outcome(flight=created(bench), what=SendResult.WAIT, error=Transient("MM-X", "", ""))
-    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome]))
+    bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome]))
     assert not_before(bench) > bench.clock.at
 
 
@@ -630,7 +630,7 @@ def test_rejection_is_ignored_if_source_has_changed(bench: Bench, then: str) -> 
     if then == "corrected":
         bench.edit(G, g, "phone", "+7(910)2222222")
     else:
-        bench.portals[G].remove("policy", g)
+        bench.systems[G].remove("policy", g)
     bench.sees(G)
     apply_result(bench, flight, SendResult.REFUSED, error=rejection())
     assert claimed(bench).op == ("put" if then == "corrected" else "delete")
@@ -638,7 +638,7 @@ def test_rejection_is_ignored_if_source_has_changed(bench: Bench, then: str) -> 
 
 def test_rejected_create_of_deleted_source_closes_pair(bench: Bench) -> None:
     flight = created(bench)
-    bench.portals[G].remove("policy", *bench.portals[G].refs("policy"))
+    bench.systems[G].remove("policy", *bench.systems[G].refs("policy"))
     bench.sees(G)
     apply_result(bench, flight, SendResult.REFUSED, error=rejection())
     assert (bench.rows(), bench.due()) == ([], [])
@@ -693,7 +693,7 @@ def test_visit_without_slot_is_rejected_at_source(bench: Bench, cancelled: bool)
 
 def test_rejected_write_back_is_not_retried(bench: Bench) -> None:
     apply_result(bench, booked(bench), SendResult.REFUSED, error=TAKEN)
-    (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).requests
+    (flight,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
     apply_result(bench, flight, SendResult.REFUSED, error=rejection())
     assert (bench.row.state, bench.due()) == ("refused", [])
 
@@ -703,7 +703,7 @@ def test_visit_that_cannot_move_requires_review(bench: Bench) -> None:
     bench.sees_all("visit")
     for side, ref in ((G, "a"), (E, "h")):
         bench.hears(visit(bench, side, ref))
-    bench.hears(msgspec.structs.replace(visit(bench, G, "a", **bench.people.hour()), version=2))
+    bench.hears(msgspec.structs.replace(visit(bench, G, "a", **bench.users.time_slot()), version=2))
     apply_result(bench, claimed(bench), SendResult.REFUSED, error=TAKEN)
     assert (bench.row.pair.refused, bench.row.pair.wanted) == ("emias TAKEN: занято", {})
 
@@ -716,7 +716,7 @@ def test_visit_waits_for_slot_taken_in_portal(bench: Bench, tries: int) -> None:
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "h", "7756410834100001"))
     bench.hears(visit(bench, E, "b"))
-    (flight,) = bench.database.do(lambda tx: claim(tx, bench.context, G, 1)).requests
+    (flight,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
     set_attempts(bench, tries, WaitReason.HOUR)
     apply_result(bench, flight, SendResult.REFUSED, error=TAKEN)
     assert bench.rows()[1].state == ("behind" if tries == 1 else "refused")
@@ -736,13 +736,13 @@ def parent_of(bench: Bench, pair: int, *, read: bool = True) -> int | None:
             work.rows[pair].pair.gosuslugi.now = None
         return pending_parent(work, work.rows[pair], E)
 
-    return bench.database.do(look)
+    return bench.database.write_sync(look)
 
 
 def test_visit_waits_only_for_its_policy(bench: Bench) -> None:
     """Organizations and schedules are not synchronized in this setup (rule: parents-first)."""
     bench.enter(G)
-    bench.portals[G].put("visit", bench.people.document("visit", G, bench.people.fresh("visit", NUMBER)))
+    bench.systems[G].put("visit", bench.users.document("visit", G, bench.users.new_fields("visit", NUMBER)))
     bench.sees(G)
     bench.finish(bench.poll(G, "visit"))
     policy, visit = [row.pair.id for row in bench.rows()]
@@ -754,17 +754,17 @@ def test_visit_waits_only_for_its_policy(bench: Bench) -> None:
 def test_child_is_due_as_soon_as_parent_exists(bench: Bench) -> None:
     """rule: parents-first"""
     flight = created(bench)
-    bench.portals[G].put("visit", bench.people.document("visit", G, bench.people.fresh("visit", NUMBER)))
+    bench.systems[G].put("visit", bench.users.document("visit", G, bench.users.new_fields("visit", NUMBER)))
     bench.finish(bench.poll(G, "visit"))
     child = "UPDATE delivery SET state = 'waiting', reason = 'parent:1', not_before = 1e12 WHERE pair = 2"
-    bench.database.do(lambda tx: tx.execute(child))
+    bench.database.write_sync(lambda tx: tx.execute(child))
     page = [bench.context.map_observation(response(bench, flight))]
     owed = [
-        bench.database.do(lambda tx: ingest_mapped(tx, bench.context, page, act="poll")).owed
+        bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, act="poll")).owed
         for _ in range(2)
     ]
     assert owed == [{E}, set()]
-    assert bench.database.look(lambda tx: of_pairs(tx, [2]))[2, E.value].state == DeliveryState.DUE
+    assert bench.database.read_sync(lambda tx: of_pairs(tx, [2]))[2, E.value].state == DeliveryState.DUE
 
 
 def test_self_referencing_organization_does_not_wait(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,8 +19,8 @@ from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.people import STRANGER
-from simulation.portals import Flavour
+from simulation.stepped_systems import Behavior
+from simulation.stepped_users import UNLINKED_PATIENT
 from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
 
 OTHER = "7756410834100001"
@@ -29,26 +29,26 @@ TAKEN = Refused("MM-SYS-REFUSED", "нет", "no", said="TAKEN", reason="", means
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    item = Bench(tmp_path, Flavour())
+    item = Bench(tmp_path, Behavior())
     yield item
     item.close()
 
 
 def visit(bench: Bench, side: Side, ref: str, version: int = 1, **fields: Any) -> Observation:
     """Return a visit observation. All visits of one bench have the same doctor and time."""
-    first = bench.people.fresh("visit", NUMBER) | {"schedule_id": "sch-1"}
+    first = bench.users.new_fields("visit", NUMBER) | {"schedule_id": "sch-1"}
     known = bench.__dict__.setdefault("visit_fields", first)
-    doc = bench.people.document("visit", side, known | fields)
+    doc = bench.users.document("visit", side, known | fields)
     return Observation(side=side, kind="visit", ref=ref, version=version, doc=doc)
 
 
 def claimed(bench: Bench, side: Side) -> list[Request]:
-    return bench.database.do(lambda tx: claim(tx, bench.context, side, 5)).requests
+    return bench.database.write_sync(lambda tx: claim(tx, bench.context, side, 5)).requests
 
 
 def reject(bench: Bench, flight: Request, error: Refused = TAKEN) -> None:
     outcome = Outcome(flight=flight, what=SendResult.REFUSED, error=error)
-    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
+    bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
 def confirm(bench: Bench, flight: Request, ref: str = "made") -> None:
@@ -61,12 +61,12 @@ def confirm(bench: Bench, flight: Request, ref: str = "made") -> None:
         origin=flight.origin,
     )
     outcome = Outcome(flight=flight, what=SendResult.OK, seen=seen)
-    bench.database.do(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
+    bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
 def deliveries(bench: Bench, pair: int = 2) -> list[tuple[str, str, int]]:
     query = "SELECT state, reason, attempts FROM delivery WHERE pair = ? AND side = 'gosuslugi'"
-    return [tuple(row) for row in bench.database.look(lambda tx: tx.execute(query, (pair,)).fetchall())]
+    return [tuple(row) for row in bench.database.read_sync(lambda tx: tx.execute(query, (pair,)).fetchall())]
 
 
 # ---------------------------------------------------------------- contested times
@@ -79,7 +79,7 @@ def contested(bench: Bench, patient: str = OTHER) -> Request:
     return flight
 
 
-@pytest.mark.parametrize("patient", [OTHER, STRANGER])
+@pytest.mark.parametrize("patient", [OTHER, UNLINKED_PATIENT])
 @pytest.mark.parametrize(
     ("change", "free"),
     [
@@ -104,7 +104,7 @@ def test_slot_is_free_once_its_holder_leaves(
 def test_deleting_ended_visit_frees_nothing(bench: Bench) -> None:
     """Another visit has taken the slot since."""
     bench.sees_all("visit")
-    bench.hears(visit(bench, G, "old", policy_number=STRANGER))
+    bench.hears(visit(bench, G, "old", policy_number=UNLINKED_PATIENT))
     ended = visit(bench, G, "h", policy_number=OTHER, status="cancelled")
     bench.hears(ended)
     bench.hears(visit(bench, E, "b"))
@@ -139,7 +139,7 @@ def test_attempts_are_reset_once_slot_is_free(bench: Bench, on_the_wire: bool) -
 
 def test_free_slot_does_not_end_unrelated_wait(bench: Bench) -> None:
     reject(bench, contested(bench))
-    bench.database.do(lambda tx: tx.execute("UPDATE delivery SET reason = 'MM-SYS-LOST'"))
+    bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET reason = 'MM-SYS-LOST'"))
     bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
     assert deliveries(bench) == [("waiting", "MM-SYS-LOST", 1)]
 
@@ -155,10 +155,10 @@ def refused_by(tx: Transaction, bench: Bench, side: Side) -> None:
 @pytest.mark.parametrize(("by", "state"), [(G, "behind"), (E, "refused")])
 def test_only_rejection_by_same_system_is_retried(bench: Bench, by: Side, state: str) -> None:
     flight = contested(bench)
-    bench.database.do(lambda tx: tx.execute("UPDATE delivery SET attempts = 8, reason = 'slot'"))
+    bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET attempts = 8, reason = 'slot'"))
     reject(bench, flight)
     assert (bench.rows()[1].state, deliveries(bench)) == ("refused", [])
-    bench.database.do(lambda tx: refused_by(tx, bench, by))
+    bench.database.write_sync(lambda tx: refused_by(tx, bench, by))
     bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
     assert bench.rows()[1].state == state
 
@@ -188,7 +188,7 @@ def test_rebooked_visit_resumes_once_either_has_moved(bench: Bench, moved: str, 
     if unreadable:
         invalid = visit(bench, E, moved, 2)
         bench.hears(msgspec.structs.replace(invalid, doc={**(invalid.doc or {}), "status": "?"}))
-    bench.hears(visit(bench, E, moved, 3, **bench.people.hour()))
+    bench.hears(visit(bench, E, moved, 3, **bench.users.time_slot()))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
 
 
@@ -197,12 +197,12 @@ def test_visit_resumes_once_competing_create_is_found_unapplied(bench: Bench) ->
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "a"))
     (flight,) = claimed(bench, E)
-    bench.hears(visit(bench, E, "1", **bench.people.hour()))
+    bench.hears(visit(bench, E, "1", **bench.users.time_slot()))
     bench.hears(visit(bench, E, "1", 2))
     bench.hears(msgspec.structs.replace(visit(bench, G, "a", 2), doc=None))
     assert [row.pair.hold for row in bench.rows()] == ["duplicate", "duplicate"]
     nothing = Outcome(flight=msgspec.structs.replace(flight, ended=True), what=SendResult.NOTHING)
-    bench.database.do(lambda tx: apply_results(tx, bench.context, [nothing], lambda: 0.5))
+    bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [nothing], lambda: 0.5))
     assert [(row.pair.emias.ref, row.pair.hold) for row in bench.rows()] == [("1", None)]
 
 
@@ -286,11 +286,11 @@ def test_visit_outside_schedule_has_no_slot(slots: Bench) -> None:
         slots.context.map_observation(item)
         for item in (
             visit(slots, E, "v"),
-            visit(slots, E, "w", schedule_id=None, **slots.people.hour()),
-            visit(slots, E, "x", schedule_id=None, status="cancelled", **slots.people.hour()),
+            visit(slots, E, "w", schedule_id=None, **slots.people.time_slot()),
+            visit(slots, E, "x", schedule_id=None, status="cancelled", **slots.people.time_slot()),
         )
     ]
-    slots.database.do(lambda tx: ingest_mapped(tx, slots.context, page, act="test"))
+    slots.database.write_sync(lambda tx: ingest_mapped(tx, slots.context, page, act="test"))
     assert is_read_again(slots)
 
 
@@ -305,7 +305,7 @@ def test_slot_stays_marked_for_reading(slots: Bench) -> None:
 def test_vacated_slot_is_read_again(slots: Bench, end: str) -> None:
     slots.hears(visit(slots, E, "v"))
     slot(slots, "busy")
-    later = visit(slots, E, "v", 2, **slots.people.hour())
+    later = visit(slots, E, "v", 2, **slots.people.time_slot())
     slots.hears(later if end == "moved" else msgspec.structs.replace(later, doc=None))
     assert is_read_again(slots)
 

@@ -1,0 +1,25 @@
+"""SQLite settings for simulations.
+
+Processes crash but power never fails, so commits are not synced to disk.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from pathlib import Path
+
+PRAGMAS = (
+    "journal_mode = memory",
+    "synchronous = off",
+    "cache_size = -8000",
+    "temp_store = memory",
+    "locking_mode = exclusive",
+)
+
+
+def open_connection(path: Path) -> sqlite3.Connection:
+    """Open the single connection for reads and writes. Transactions run inline, so they never overlap."""
+    database = sqlite3.connect(path, isolation_level=None, check_same_thread=False, cached_statements=1000)
+    for pragma in PRAGMAS:
+        database.execute("PRAGMA " + pragma)
+    return database

@@ -32,7 +32,7 @@ from medmost.store.history import counters
 from medmost.store.leader import SoleProcess
 from medmost.store.records import pairs
 from medmost.sync.engine.housekeeping import run_housekeeping
-from stateful.bridge import CIPHER, HOUR, KINDS, MAPPINGS, Bridge, read
+from stateful.harness import CIPHER, HOUR, KINDS, MAPPINGS, Harness, parse_fields
 
 EXAMPLES, STEPS = (400, 80) if os.environ.get("MEDMOST_FULL") else (15, 40)
 PATIENTS = tuple(f"77564108341{n:05d}" for n in range(3))
@@ -40,108 +40,139 @@ UNLINKED = PATIENTS[2]
 sides = st.sampled_from(BOTH)
 kinds = st.sampled_from(KINDS)
 patients = st.sampled_from(PATIENTS)
-nth = st.integers(0, 7)
-FREE = {"policy": ("phone", "email", "last_name"), "visit": ("comment", "room"), "result": ("conclusion",),
-        "vaccination": ("series",)}  # fmt: skip
-TALK = {"policy": "email", "visit": "comment", "result": "conclusion", "vaccination": "series"}
-LATER = {"booked": "arrived", "arrived": "fulfilled"}
+indexes = st.integers(0, 7)
+EDITABLE_FIELDS = {
+    "policy": ("phone", "email", "last_name"),
+    "visit": ("comment", "room"),
+    "result": ("conclusion",),
+    "vaccination": ("series",),
+}
+CONCURRENTLY_EDITED_FIELD = {
+    "policy": "email",
+    "visit": "comment",
+    "result": "conclusion",
+    "vaccination": "series",
+}
+NEXT_STATUS = {"booked": "arrived", "arrived": "fulfilled"}
 
 
-def example(kind: str, policy: str, number: int) -> dict[str, Any]:
+def new_fields(kind: str, policy: str, number: int) -> dict[str, Any]:
     """Return the canonical fields of a new record."""
     if kind == "policy":
-        return {"policy_number": policy, "policy_type": "single", "last_name": "Воробьёва",
+        return {
+            "policy_number": policy,
+            "policy_type": "single",
+            "last_name": "Воробьёва",
             "first_name": "Алёна",
-                "birth_date": "1985-03-15", "sex": "female", "snils": "11223344595",
-                "status": "active"}  # fmt: skip
+            "birth_date": "1985-03-15",
+            "sex": "female",
+            "snils": "11223344595",
+            "status": "active",
+        }
     if kind == "visit":
-        return {"policy_number": policy, "organization_oid": "1.2.643.5.1.13.13.12.2.77.10425",
-                "doctor_snils": "08765430300", "starts_at": hour(number), "status": "booked",
-                "booked_by": "patient"}  # fmt: skip
+        return {
+            "policy_number": policy,
+            "organization_oid": "1.2.643.5.1.13.13.12.2.77.10425",
+            "doctor_snils": "08765430300",
+            "starts_at": slot_time(number),
+            "status": "booked",
+            "booked_by": "patient",
+        }
     if kind == "result":
-        return {"policy_number": policy, "document_id": f"d-{number}", "category": "laboratory",
-                "status": "final",
-                "title": "Общий анализ крови", "issued_at": hour(number)}  # fmt: skip
-    return {"policy_number": policy, "infection": "Грипп", "date": f"2026-10-{1 + number % 28:02d}",
-            "dose": str(1 + number // 28), "vaccine": "Ультрикс"}  # fmt: skip
+        return {
+            "policy_number": policy,
+            "document_id": f"d-{number}",
+            "category": "laboratory",
+            "status": "final",
+            "title": "Общий анализ крови",
+            "issued_at": slot_time(number),
+        }
+    return {
+        "policy_number": policy,
+        "infection": "Грипп",
+        "date": f"2026-10-{1 + number % 28:02d}",
+        "dose": str(1 + number // 28),
+        "vaccine": "Ультрикс",
+    }
 
 
-def hour(number: int) -> str:
+def slot_time(number: int) -> str:
     return f"2026-12-{1 + number // 10 % 28:02d}T{8 + number % 10:02d}:{number // 280:02d}:00+03:00"
 
 
-WAITING = ("ambiguous", "quarantined", "refused", "foreign", "invalid")
-WORK: Counter[str] = Counter()
+HELD_STATES = ("ambiguous", "quarantined", "refused", "foreign", "invalid")
+EVENT_COUNTS: Counter[str] = Counter()
 """Counts of what happened in all runs of this process."""
 
 
-class AnythingHappens(RuleBasedStateMachine):
+class SyncStateMachine(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
-        self.folder = tempfile.TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None)  # noqa: S108  # memory, where there is some
-        self.bridge = Bridge(Path(self.folder.name))
+        self.directory = tempfile.TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None)  # noqa: S108  # use memory if possible
+        self.harness = Harness(Path(self.directory.name))
         self.count = 0
-        self.spoilt: dict[tuple[Side, str, str], Doc] = {}
+        self.invalid_records: dict[tuple[Side, str, str], Doc] = {}
         self.linked: set[str] = set()
 
     @initialize(start=st.booleans())
-    def begins(self, start: bool) -> None:
+    def create_initial_policies(self, start: bool) -> None:
         for policy in PATIENTS[:2]:
-            self.enters("policy", Side.EMIAS, policy)
+            self.create_record("policy", Side.EMIAS, policy)
         if start:
             for policy in PATIENTS[:2]:
-                self.links(policy)
-            self.passes()
+                self.give_consent(policy)
+            self.run_sync_cycle()
 
     # Users of both systems.
-    def enters(self, kind: str, side: Side, policy: str, number: int | None = None) -> None:
+    def create_record(self, kind: str, side: Side, policy: str, number: int | None = None) -> None:
         self.count += 1
-        fields = example(kind, policy, self.count if number is None else number)
-        self.bridge.systems[side].put(kind, MAPPINGS[kind].write(side, fields, None))
+        fields = new_fields(kind, policy, self.count if number is None else number)
+        self.harness.systems[side].put(kind, MAPPINGS[kind].write(side, fields, None))
 
     def pick(self, side: Side, kind: str, number: int) -> str:
-        refs = self.bridge.systems[side].refs(kind)
+        """Return the ID of an existing record. Hypothesis rejects the step if there is none."""
+        refs = self.harness.systems[side].refs(kind)
         assume(refs)
         return refs[number % len(refs)]
 
-    def changes(self, side: Side, kind: str, ref: str, fields: dict[str, Any]) -> None:
-        system = self.bridge.systems[side]
+    def update_record(self, side: Side, kind: str, ref: str, fields: dict[str, Any]) -> None:
+        system = self.harness.systems[side]
         system.put(kind, MAPPINGS[kind].write(side, fields, system.doc(kind, ref)), ref)
 
     @rule(side=sides, policy=patients)
-    def somebody_enters_a_policy(self, side: Side, policy: str) -> None:
-        known = [
-            read(side, "policy", self.bridge.systems[side].doc("policy", ref))
-            for ref in self.bridge.systems[side].refs("policy")
+    def create_policy(self, side: Side, policy: str) -> None:
+        existing = [
+            parse_fields(side, "policy", self.harness.systems[side].doc("policy", ref))
+            for ref in self.harness.systems[side].refs("policy")
         ]
-        assume(policy not in {visit.get("policy_number") for visit in known})
-        self.enters("policy", side, policy)
+        assume(policy not in {fields.get("policy_number") for fields in existing})
+        self.create_record("policy", side, policy)
 
     @rule(side=sides, policy=patients)
-    def somebody_books_a_visit(self, side: Side, policy: str) -> None:
-        self.enters("visit", side, policy)
+    def book_visit(self, side: Side, policy: str) -> None:
+        self.create_record("visit", side, policy)
 
     @rule(policy=patients)
-    def both_sides_book_the_same_visit(self, policy: str) -> None:
+    def book_same_visit_in_both_systems(self, policy: str) -> None:
         self.count += 1
         for side in BOTH:
-            self.enters("visit", side, policy, self.count)
+            self.create_record("visit", side, policy, self.count)
 
     @rule(policy=patients)
-    def a_laboratory_issues_a_result(self, policy: str) -> None:
-        self.enters("result", Side.EMIAS, policy)
+    def create_result(self, policy: str) -> None:
+        self.create_record("result", Side.EMIAS, policy)
 
     @rule(policy=patients)
-    def a_nurse_enters_a_vaccination(self, policy: str) -> None:
-        self.enters("vaccination", Side.EMIAS, policy)
+    def create_vaccination(self, policy: str) -> None:
+        self.create_record("vaccination", Side.EMIAS, policy)
 
-    @rule(side=sides, kind=kinds, number=nth, which=nth)
-    def somebody_edits_a_record(self, side: Side, kind: str, number: int, which: int) -> None:
-        ref, name = self.pick(side, kind, number), FREE[kind][which % len(FREE[kind])]
+    @rule(side=sides, kind=kinds, number=indexes, which=indexes)
+    def edit_record(self, side: Side, kind: str, number: int, which: int) -> None:
+        ref, name = self.pick(side, kind, number), EDITABLE_FIELDS[kind][which % len(EDITABLE_FIELDS[kind])]
         self.count += 1
-        self.changes(side, kind, ref, {name: self.value(name)})
+        self.update_record(side, kind, ref, {name: self.unique_value(name)})
 
-    def value(self, name: str) -> str:
+    def unique_value(self, name: str) -> str:
         if name == "phone":
             return f"+7910{self.count:07d}"
         if name == "email":
@@ -150,257 +181,266 @@ class AnythingHappens(RuleBasedStateMachine):
         return f"Зн{letters}" if name == "last_name" else f"запись {self.count}"
 
     @rule(policy=patients)
-    def both_sides_edit_one_name(self, policy: str) -> None:
+    def edit_name_in_both_systems(self, policy: str) -> None:
         for side in BOTH:
             self.count += 1
-            for ref in self.bridge.systems[side].refs("policy"):
+            for ref in self.harness.systems[side].refs("policy"):
                 if (
-                    read(side, "policy", self.bridge.systems[side].doc("policy", ref)).get("policy_number")
+                    parse_fields(side, "policy", self.harness.systems[side].doc("policy", ref)).get(
+                        "policy_number"
+                    )
                     == policy
                 ):
-                    self.changes(side, "policy", ref, {"last_name": self.value("last_name")})
-            self.bridge.polls(side, "policy")
+                    self.update_record(side, "policy", ref, {"last_name": self.unique_value("last_name")})
+            self.harness.poll(side, "policy")
 
-    @rule(side=sides, number=nth)
-    def a_visit_goes_on(self, side: Side, number: int) -> None:
+    @rule(side=sides, number=indexes)
+    def advance_visit_status(self, side: Side, number: int) -> None:
         ref = self.pick(side, "visit", number)
-        status = read(side, "visit", self.bridge.systems[side].doc("visit", ref)).get("status")
-        assume(status in LATER)
-        self.changes(side, "visit", ref, {"status": LATER[str(status)]})
+        status = parse_fields(side, "visit", self.harness.systems[side].doc("visit", ref)).get("status")
+        assume(status in NEXT_STATUS)
+        self.update_record(side, "visit", ref, {"status": NEXT_STATUS[str(status)]})
 
-    @rule(side=sides, number=nth)
-    def a_visit_is_cancelled(self, side: Side, number: int) -> None:
+    @rule(side=sides, number=indexes)
+    def cancel_visit(self, side: Side, number: int) -> None:
         ref = self.pick(side, "visit", number)
-        assume(read(side, "visit", self.bridge.systems[side].doc("visit", ref)).get("status") == "booked")
-        self.changes(side, "visit", ref, {"status": "cancelled", "cancel_reason": "Заболел"})
+        assume(
+            parse_fields(side, "visit", self.harness.systems[side].doc("visit", ref)).get("status")
+            == "booked"
+        )
+        self.update_record(side, "visit", ref, {"status": "cancelled", "cancel_reason": "Заболел"})
 
-    @rule(number=nth)
-    def a_clinic_moves_a_visit(self, number: int) -> None:
-        emias = self.bridge.systems[Side.EMIAS]
+    @rule(number=indexes)
+    def reschedule_visit(self, number: int) -> None:
+        emias = self.harness.systems[Side.EMIAS]
         ref = self.pick(Side.EMIAS, "visit", number)
         doc = emias.doc("visit", ref)
         assume(doc.get("status") == "BOOKED")
         self.count += 1
-        moved = MAPPINGS["visit"].write(Side.EMIAS, {"starts_at": hour(self.count)}, doc)
+        moved = MAPPINGS["visit"].write(Side.EMIAS, {"starts_at": slot_time(self.count)}, doc)
         new = emias.put("visit", {**moved, "movedFrom": ref})
         emias.put("visit", {**doc, "status": "CANCELLED", "movedTo": new}, ref)
 
-    @rule(side=sides, kind=kinds, number=nth)
-    def a_record_is_deleted(self, side: Side, kind: str, number: int) -> None:
+    @rule(side=sides, kind=kinds, number=indexes)
+    def delete_record(self, side: Side, kind: str, number: int) -> None:
         ref = self.pick(side, kind, number)
-        self.spoilt.pop((side, kind, ref), None)
-        self.bridge.systems[side].remove(kind, ref)
+        self.invalid_records.pop((side, kind, ref), None)
+        self.harness.systems[side].remove(kind, ref)
 
-    @rule(side=sides, number=nth)
-    def a_record_is_spoilt(self, side: Side, number: int) -> None:
+    @rule(side=sides, number=indexes)
+    def make_record_invalid(self, side: Side, number: int) -> None:
         ref = self.pick(side, "policy", number)
-        assume((side, "policy", ref) not in self.spoilt)
-        doc = self.bridge.systems[side].doc("policy", ref)
-        self.spoilt[side, "policy", ref] = doc
+        assume((side, "policy", ref) not in self.invalid_records)
+        doc = self.harness.systems[side].doc("policy", ref)
+        self.invalid_records[side, "policy", ref] = doc
         name = "Дата рождения" if side is Side.GOSUSLUGI else "birthDate"
-        self.bridge.systems[side].edit("policy", ref, **{name: "32.13.1985"})
+        self.harness.systems[side].edit("policy", ref, **{name: "32.13.1985"})
 
     @rule()
-    @precondition(lambda self: self.spoilt)
-    def a_spoilt_record_is_mended(self) -> None:
-        (side, kind, ref), doc = self.spoilt.popitem()
-        present = self.bridge.systems[side].doc(kind, ref)
+    @precondition(lambda self: self.invalid_records)
+    def fix_invalid_record(self) -> None:
+        (side, kind, ref), doc = self.invalid_records.popitem()
+        current = self.harness.systems[side].doc(kind, ref)
         name = "Дата рождения" if side is Side.GOSUSLUGI else "birthDate"
-        self.bridge.systems[side].put(kind, {**present, name: doc[name]}, ref)
+        self.harness.systems[side].put(kind, {**current, name: doc[name]}, ref)
 
     # Network and system faults.
     @rule(side=sides, calls=st.integers(1, 6))
-    def a_system_goes_away(self, side: Side, calls: int) -> None:
-        self.bridge.systems[side].goes_down(calls)
+    def start_outage(self, side: Side, calls: int) -> None:
+        self.harness.systems[side].goes_down(calls)
 
     @rule(side=sides, count=st.integers(1, 3))
-    def answers_are_lost(self, side: Side, count: int) -> None:
-        self.bridge.systems[side].loses_answers(count)
+    def lose_responses(self, side: Side, count: int) -> None:
+        self.harness.systems[side].loses_answers(count)
 
     @rule(side=sides, count=st.integers(1, 3))
-    def requests_are_lost(self, side: Side, count: int) -> None:
-        self.bridge.systems[side].loses_requests(count)
+    def lose_requests(self, side: Side, count: int) -> None:
+        self.harness.systems[side].loses_requests(count)
 
     @rule(side=sides)
-    def a_page_is_broken(self, side: Side) -> None:
-        self.bridge.systems[side].breaks_pages()
+    def corrupt_page(self, side: Side) -> None:
+        self.harness.systems[side].breaks_pages()
 
     @rule(side=sides)
-    def credentials_are_not_taken(self, side: Side) -> None:
-        self.bridge.systems[side].denies()
+    def reject_credentials(self, side: Side) -> None:
+        self.harness.systems[side].denies()
 
-    @rule(side=sides, number=nth)
-    def a_write_is_refused(self, side: Side, number: int) -> None:
+    @rule(side=sides, number=indexes)
+    def reject_write(self, side: Side, number: int) -> None:
         ref = self.pick(side.other, "policy", number)
         self.count += 1
-        self.changes(side.other, "policy", ref, {"email": self.value("email")})
-        self.bridge.systems[side].refuses("policy", times=1)
-        self.bridge.polls(side.other, "policy")
-        self.bridge.delivers(side)
+        self.update_record(side.other, "policy", ref, {"email": self.unique_value("email")})
+        self.harness.systems[side].refuses("policy", times=1)
+        self.harness.poll(side.other, "policy")
+        self.harness.deliver(side)
 
     @rule()
-    def a_slot_is_taken_meanwhile(self) -> None:
-        self.bridge.systems[Side.EMIAS].refuses("visit", "SIM_SLOT_TAKEN", "Это время уже занято", times=1)
+    def reject_booking(self) -> None:
+        self.harness.systems[Side.EMIAS].refuses("visit", "SIM_SLOT_TAKEN", "Это время уже занято", times=1)
 
-    @rule(side=sides, kind=kinds, number=nth)
-    def somebody_edits_just_before_a_write(self, side: Side, kind: str, number: int) -> None:
+    @rule(side=sides, kind=kinds, number=indexes)
+    def edit_just_before_write(self, side: Side, kind: str, number: int) -> None:
         ref = self.pick(side, kind, number)
         self.count += 1
-        name, value = TALK[kind], self.value(TALK[kind])
+        name, value = CONCURRENTLY_EDITED_FIELD[kind], self.unique_value(CONCURRENTLY_EDITED_FIELD[kind])
 
         def edit() -> None:
-            if ref in self.bridge.systems[side].refs(kind):
-                self.changes(side, kind, ref, {name: value})
+            if ref in self.harness.systems[side].refs(kind):
+                self.update_record(side, kind, ref, {name: value})
 
-        self.bridge.systems[side].meanwhile("write", edit)
+        self.harness.systems[side].meanwhile("write", edit)
 
     # medmost and its operators.
     @rule(side=sides, kind=kinds)
-    def a_poll(self, side: Side, kind: str) -> None:
-        self.bridge.polls(side, kind)
+    def poll(self, side: Side, kind: str) -> None:
+        self.harness.poll(side, kind)
 
-    @rule(side=sides, kind=kinds, number=nth)
-    def a_webhook(self, side: Side, kind: str, number: int) -> None:
-        self.bridge.hears(side, kind, self.pick(side, kind, number))
-
-    @rule(side=sides)
-    def what_is_left_is_read(self, side: Side) -> None:
-        self.bridge.reads_left_over(side)
+    @rule(side=sides, kind=kinds, number=indexes)
+    def receive_webhook(self, side: Side, kind: str, number: int) -> None:
+        self.harness.receive_webhook(side, kind, self.pick(side, kind, number))
 
     @rule(side=sides)
-    def a_delivery(self, side: Side) -> None:
-        self.bridge.delivers(side)
+    def read_pending_records(self, side: Side) -> None:
+        self.harness.read_pending_records(side)
+
+    @rule(side=sides)
+    def deliver(self, side: Side) -> None:
+        self.harness.deliver(side)
 
     @rule(side=sides, when=st.sampled_from(("before", "after")))
-    def the_process_dies_delivering(self, side: Side, when: str) -> None:
-        self.bridge.dies_delivering(side, when)
+    def kill_during_delivery(self, side: Side, when: str) -> None:
+        self.harness.kill_during_delivery(side, when)
 
     @rule()
-    def the_process_restarts(self) -> None:
-        self.bridge.restarts()
+    def restart(self) -> None:
+        self.harness.restart()
 
     @rule(seconds=st.sampled_from((5.0, 70.0, HOUR)))
-    def time_passes(self, seconds: float) -> None:
-        self.bridge.clock.at += seconds
+    def advance_time(self, seconds: float) -> None:
+        self.harness.clock.at += seconds
 
     @rule()
-    def the_house_is_kept(self) -> None:
-        self.bridge.run(run_housekeeping(self.bridge.context, self.bridge.database, SoleProcess()))
+    def housekeeping(self) -> None:
+        self.harness.run(run_housekeeping(self.harness.context, self.harness.database, SoleProcess()))
 
     @rule(take=sides)
-    def an_operator_decides(self, take: Side) -> None:
-        self.bridge.decides(take)
+    def resolve_conflicts(self, take: Side) -> None:
+        self.harness.resolve_conflicts(take)
 
-    @rule(act=st.sampled_from(("retry", "drop")))
-    def an_operator_sees_the_dead(self, act: str) -> None:
-        self.bridge.dead(act)
+    @rule(action=st.sampled_from(("retry", "drop")))
+    def handle_dead_letters(self, action: str) -> None:
+        self.harness.handle_dead_letters(action)
 
     @rule()
-    def an_operator_releases(self) -> None:
-        self.bridge.releases()
+    def release_holds(self) -> None:
+        self.harness.release_holds()
 
     @rule(kind=kinds, paused=st.booleans())
-    def a_kind_is_paused(self, kind: str, paused: bool) -> None:
-        self.bridge.do(lambda tx: stages.set_paused(tx, kind, paused))
+    def set_paused(self, kind: str, paused: bool) -> None:
+        self.harness.write(lambda tx: stages.set_paused(tx, kind, paused))
 
     @rule(kind=kinds, stage=st.sampled_from(("observe", "full")))
-    def a_stage_is_set(self, kind: str, stage: str) -> None:
-        self.bridge.do(lambda tx: stages.set_stage(tx, kind, stage))
+    def set_stage(self, kind: str, stage: str) -> None:
+        self.harness.write(lambda tx: stages.set_stage(tx, kind, stage))
 
     @rule(policy=st.sampled_from(PATIENTS[:2]))
-    def links(self, policy: str) -> None:
+    def give_consent(self, policy: str) -> None:
         assume(policy not in self.linked)
-        self.bridge.links(policy)
+        self.harness.link(policy)
         self.linked.add(policy)
 
     @rule(policy=st.sampled_from(PATIENTS[:2]))
-    def a_consent_is_withdrawn(self, policy: str) -> None:
-        self.bridge.unlinks(policy)
+    def withdraw_consent(self, policy: str) -> None:
+        self.harness.unlink(policy)
         self.linked.discard(policy)
 
     # Invariants.
     @invariant()
-    def nothing_is_wrong(self) -> None:
-        assert self.bridge.troubles() == []
+    def no_violations(self) -> None:
+        assert self.harness.violations() == []
 
     @invariant()
-    def nothing_personal_crosses_without_a_link(self) -> None:
-        gosuslugi = self.bridge.systems[Side.GOSUSLUGI]
-        ours = {effect.ref for effect in gosuslugi.written() if effect.op == "create"}
+    def no_personal_data_sent_without_link(self) -> None:
+        gosuslugi = self.harness.systems[Side.GOSUSLUGI]
+        created_refs = {effect.ref for effect in gosuslugi.written() if effect.op == "create"}
         for kind in ("visit", "result", "vaccination"):
-            for ref in ours & set(gosuslugi.refs(kind)):
-                assert read(Side.GOSUSLUGI, kind, gosuslugi.doc(kind, ref)).get("policy_number") != UNLINKED
+            for ref in created_refs & set(gosuslugi.refs(kind)):
+                assert (
+                    parse_fields(Side.GOSUSLUGI, kind, gosuslugi.doc(kind, ref)).get("policy_number")
+                    != UNLINKED
+                )
 
-    def passes(self) -> None:
+    def run_sync_cycle(self) -> None:
         """Advance the clock by an hour, then poll and deliver everything."""
-        self.bridge.clock.at += HOUR
+        self.harness.clock.at += HOUR
         for kind in KINDS:
             for side in BOTH:
-                self.bridge.polls(side, kind)
+                self.harness.poll(side, kind)
         for side in BOTH:
-            self.bridge.reads_left_over(side)
+            self.harness.read_pending_records(side)
         for _ in range(3):
             for side in BOTH:
-                self.bridge.delivers(side)
+                self.harness.deliver(side)
 
     def teardown(self) -> None:
         try:
-            self.comes_to_rest()
+            self.check_convergence()
         finally:
-            self.bridge.ends()
-            self.folder.cleanup()
+            self.harness.close()
+            self.directory.cleanup()
 
-    def comes_to_rest(self) -> None:
-        for system in self.bridge.systems.values():
+    def check_convergence(self) -> None:
+        """Stop all faults, fix invalid records, resolve conflicts and check that the systems match."""
+        for system in self.harness.systems.values():
             system.comes_back()
             system.takes_everything()
             system._lost_answers = system._lost_requests = system._broken_pages = system._denied = 0
             system._meanwhile.clear()
-        while self.spoilt:
-            self.a_spoilt_record_is_mended()
+        while self.invalid_records:
+            self.fix_invalid_record()
         for kind in KINDS:
-            self.bridge.do(
+            self.harness.write(
                 lambda tx, kind=kind: (
                     stages.set_paused(tx, kind, False),
                     stages.set_stage(tx, kind, "full"),
                 )
             )  # type: ignore[misc]  # lambda defaults are untyped
         for _ in range(10):
-            self.passes()
-            self.bridge.releases()
-            self.bridge.dead("retry")
-            self.bridge.decides(Side.EMIAS)
-        WORK["conflicts"] += sum(
-            self.bridge.look(lambda tx: tx.execute("SELECT COUNT(*) FROM conflict").fetchone())
+            self.run_sync_cycle()
+            self.harness.release_holds()
+            self.harness.handle_dead_letters("retry")
+            self.harness.resolve_conflicts(Side.EMIAS)
+        EVENT_COUNTS["conflicts"] += sum(
+            self.harness.query(lambda tx: tx.execute("SELECT COUNT(*) FROM conflict").fetchone())
         )
-        WORK["refused"] += sum(
+        EVENT_COUNTS["rejections"] += sum(
             count
-            for (_, _, account), count in self.bridge.look(counters.totals).items()
+            for (_, _, account), count in self.harness.query(counters.totals).items()
             if account == "refusals"
         )
-        WORK["levels"] += sum(
-            self.bridge.look(
+        EVENT_COUNTS["synced pairs"] += sum(
+            self.harness.query(
                 lambda tx: tx.execute("SELECT COUNT(*) FROM pair WHERE state = 'level'").fetchone()
             )
         )
-        WORK["writes"] += sum(len(system.written()) for system in self.bridge.systems.values())
-        before = {side: len(system.written()) for side, system in self.bridge.systems.items()}
-        self.bridge.clock.at += 24 * HOUR
-        self.passes()
-        self.nothing_is_wrong()
-        assert {side: len(system.written()) for side, system in self.bridge.systems.items()} == before
+        EVENT_COUNTS["writes"] += sum(len(system.written()) for system in self.harness.systems.values())
+        before = {side: len(system.written()) for side, system in self.harness.systems.items()}
+        self.harness.clock.at += 24 * HOUR
+        self.run_sync_cycle()
+        self.no_violations()
+        assert {side: len(system.written()) for side, system in self.harness.systems.items()} == before
         assert self.differences() == []
 
     def differences(self) -> list[str]:
         """Return the differences between the systems, ignoring held records and inactive links."""
-        found = []
-        active = self.linked - self.bridge.suspended()  # for example, after the policy is deleted
+        problems = []
+        active = self.linked - self.harness.suspended_policies()  # for example, after the policy is deleted
         for kind in KINDS:
             mapping = MAPPINGS[kind].kind
             by_side: dict[Side, dict[str, list[dict[str, Any]]]] = {side: defaultdict(list) for side in BOTH}
-            for side, system in self.bridge.systems.items():
+            for side, system in self.harness.systems.items():
                 for ref in system.refs(kind):
-                    fields = read(side, kind, system.doc(kind, ref))
+                    fields = parse_fields(side, kind, system.doc(kind, ref))
                     if mapping.personal and fields.get("policy_number") not in active:
                         continue
                     key = mapping.key_of(fields)
@@ -410,7 +450,7 @@ class AnythingHappens(RuleBasedStateMachine):
                         and not mapping.key_released(fields)
                     ):
                         by_side[side][key].append(fields)
-            held = self.held(kind)
+            held = self.held_keys(kind)
             for key in by_side[Side.EMIAS].keys() | by_side[Side.GOSUSLUGI].keys():
                 at_emias, at_gosuslugi = (
                     by_side[Side.EMIAS].get(key, []),
@@ -419,26 +459,28 @@ class AnythingHappens(RuleBasedStateMachine):
                 if key in held:
                     continue
                 if len(at_emias) != 1 or len(at_gosuslugi) != 1:
-                    found.append(f"{kind} {key}: {len(at_emias)} at EMIAS, {len(at_gosuslugi)} at Gosuslugi")
+                    problems.append(
+                        f"{kind} {key}: {len(at_emias)} at EMIAS, {len(at_gosuslugi)} at Gosuslugi"
+                    )
                 else:
                     names = [
                         mapped_field.name
                         for mapped_field in mapping.fields
                         if mapped_field.only is None and mapped_field.style is not Style.GROW
                     ]
-                    unlike = [name for name in names if at_emias[0].get(name) != at_gosuslugi[0].get(name)]
-                    if unlike:
-                        found.append(f"{kind} {key}: {unlike} differ")
-        return found
+                    differing = [name for name in names if at_emias[0].get(name) != at_gosuslugi[0].get(name)]
+                    if differing:
+                        problems.append(f"{kind} {key}: {differing} differ")
+        return problems
 
-    def held(self, kind: str) -> set[str]:
+    def held_keys(self, kind: str) -> set[str]:
         """Return the keys of the records that are waiting for an operator."""
-        rows = self.bridge.look(
+        rows = self.harness.query(
             lambda tx: tx.execute("SELECT id, state FROM pair WHERE kind = ?", (kind,)).fetchall()
         )
-        ids = [id_ for id_, state in rows if state in WAITING]
+        ids = [id_ for id_, state in rows if state in HELD_STATES]
         keys = set()
-        for row in self.bridge.look(lambda tx: pairs.by_ids(tx, CIPHER, ids)).values():
+        for row in self.harness.query(lambda tx: pairs.by_ids(tx, CIPHER, ids)).values():
             for side in BOTH:
                 key = MAPPINGS[kind].kind.key_of(row.pair.side(side).now or {})
                 keys.add(key)
@@ -448,18 +490,24 @@ class AnythingHappens(RuleBasedStateMachine):
 @pytest.mark.timeout(1800)
 def test_invariants_hold_for_any_sequence_of_events() -> None:
     run_state_machine_as_test(
-        AnythingHappens,
+        SyncStateMachine,
         settings=settings(
-            max_examples=EXAMPLES, stateful_step_count=STEPS, deadline=None, derandomize=True,
-            suppress_health_check=list(HealthCheck), phases=(Phase.explicit, Phase.generate, Phase.shrink),
+            max_examples=EXAMPLES,
+            stateful_step_count=STEPS,
+            deadline=None,
+            derandomize=True,
+            suppress_health_check=list(HealthCheck),
+            phases=(Phase.explicit, Phase.generate, Phase.shrink),
         ),
-    )  # fmt: skip
+    )
 
 
 def test_state_machine_covers_key_events() -> None:
     """Check that the runs included writes, conflicts, rejections and synchronized pairs."""
     rules = [
-        name for name, member in vars(AnythingHappens).items() if hasattr(member, "hypothesis_stateful_rule")
+        name for name, member in vars(SyncStateMachine).items() if hasattr(member, "hypothesis_stateful_rule")
     ]
     assert len(rules) >= 25
-    assert all(WORK[what] > 0 for what in ("writes", "conflicts", "refused", "levels")), WORK
+    assert all(EVENT_COUNTS[event] > 0 for event in ("writes", "conflicts", "rejections", "synced pairs")), (
+        EVENT_COUNTS
+    )

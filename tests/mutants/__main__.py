@@ -44,13 +44,19 @@ from support.paths import find_test_file
 
 TESTS = Path(__file__).parents[1]
 SOURCES = TESTS.parent / "src" / "medmost"
-EXPLAINED = Path(__file__).with_name("survivors.toml")
+SURVIVORS_FILE = Path(__file__).with_name("survivors.toml")
 MIN_SCORE, CPU_LIMIT_SECONDS = 0.90, 30  # fraction killed; CPU seconds until a mutant counts as hanging
-ORACLE = [f"unit/domain/test_merge_oracle.py::{name}" for name in (
-    "test_pair_is_closed_once_no_write_is_unconfirmed", "test_blocked_pairs_are_not_merged",
-    "test_sampled_three_fields_match_oracle", "test_record_on_one_side_matches_oracle")]  # fmt: skip
-TESTED = {
-    "merge": ["unit/domain/test_merge.py", *ORACLE, "unit/domain/test_merge_laws.py"],
+ORACLE_TESTS = [
+    f"unit/domain/test_merge_oracle.py::{name}"
+    for name in (
+        "test_pair_is_closed_once_no_write_is_unconfirmed",
+        "test_blocked_pairs_are_not_merged",
+        "test_sampled_three_fields_match_oracle",
+        "test_record_on_one_side_matches_oracle",
+    )
+]
+TESTS_BY_MODULE = {
+    "merge": ["unit/domain/test_merge.py", *ORACLE_TESTS, "unit/domain/test_merge_laws.py"],
     "pairing": ["unit/domain/test_pairing_doubt.py", "unit/domain/test_pairing.py"],
     "decisions": [
         "unit/features/conflicts/test_taking_back.py",
@@ -59,62 +65,85 @@ TESTED = {
     ],
     "identity": ["unit/domain/test_identity.py"],
     "guard": ["unit/domain/test_guard.py"],
-    "history": ["unit/domain/test_history.py", "unit/domain/test_merge.py", ORACLE[2]],
+    "history": ["unit/domain/test_history.py", "unit/domain/test_merge.py", ORACLE_TESTS[2]],
 }
 SYNC_MODULES = {
-    "absorb": "sync/inbound/ingest",
+    "ingest": "sync/inbound/ingest",
     "find_pair": "sync/inbound/find_pair",
     "claim": "sync/outbound/claim",
     "deliver": "sync/outbound/deliver",
     "send": "sync/outbound/send",
-    "settle": "sync/outbound/results",
+    "results": "sync/outbound/results",
     "waits": "sync/pairs/waits",
-    "visit_hours": "sync/pairs/slot_waits",
-    "new_policies": "sync/inbound/policy_changes",
-    "quarantined": "sync/inbound/quarantine",
-    "hand_over": "sync/inbound/reassignment",
+    "slot_waits": "sync/pairs/slot_waits",
+    "policy_changes": "sync/inbound/policy_changes",
+    "quarantine": "sync/inbound/quarantine",
+    "reassignment": "sync/inbound/reassignment",
     "replan": "sync/pairs/replan",
-    "reassigning": "domain/reassignment",
+    "reassignment_rules": "domain/reassignment",
     "held_fields": "sync/guards/held_fields",
     "patient_guard": "sync/guards/patient",
 }
 """The sync engine's modules. Only their branches are mutated, and only tests that can detect a mutant run."""
 PATHS = {**SYNC_MODULES, "guard": "domain/brakes"}
 SYNC_TESTS = [
-    *(find_test_file(name) for name in (
-        "finding_pairs", "absorbing", "claiming", "settle", "exchange_rules", "first_request_at_work",
-        "refusal_meanings", "hours", "visit_hours", "receive", "deliverer", "orders_put_off", "backlog",
-        "churning", "reassigned_pairs", "reassigning",
-        "sealing", "held_patients", "brakes", "own_clock", "departures", "made_records")),
+    *(
+        find_test_file(name)
+        for name in (
+            "finding_pairs",
+            "absorbing",
+            "claiming",
+            "settle",
+            "exchange_rules",
+            "first_request_at_work",
+            "refusal_meanings",
+            "hours",
+            "visit_hours",
+            "receive",
+            "deliverer",
+            "orders_put_off",
+            "backlog",
+            "churning",
+            "reassigned_pairs",
+            "reassigning",
+            "sealing",
+            "held_patients",
+            "brakes",
+            "own_clock",
+            "departures",
+            "made_records",
+        )
+    ),
     *(find_test_file(name, "e2e") for name in ("moves", "new_policy", "booked_slots", "refused_meanwhile")),
-]  # fmt: skip
-STEPWISE_TESTS = [find_test_file(name) for name in (
-    "settle", "claiming", "absorbing", "finding_pairs", "exchange_rules")]  # fmt: skip
+]
+STEPWISE_TESTS = [
+    find_test_file(name) for name in ("settle", "claiming", "absorbing", "finding_pairs", "exchange_rules")
+]
 """Fast tests that synchronize one record step by step, using a real database."""
 DEDICATED_TESTS = {
-    **dict.fromkeys(("settle", "claim", "absorb", "find_pair"), STEPWISE_TESTS),
+    **dict.fromkeys(("results", "claim", "ingest", "find_pair"), STEPWISE_TESTS),
     "send": ["unit/sync/outbound/test_sending.py"],
     "held_fields": ["unit/sync/guards/test_held_fields.py"],
-    "hand_over": ["unit/sync/inbound/test_corrected_records.py"],
-    "reassigning": ["unit/sync/inbound/test_reassigned_pairs.py"],
+    "reassignment": ["unit/sync/inbound/test_corrected_records.py"],
+    "reassignment_rules": ["unit/sync/inbound/test_reassigned_pairs.py"],
     "replan": ["unit/sync/pairs/test_replanning.py"],
     "waits": ["unit/sync/pairs/test_waits.py"],
-    "visit_hours": ["unit/sync/pairs/test_visit_hours.py"],
-    "new_policies": ["unit/sync/inbound/test_person_policies.py"],
+    "slot_waits": ["unit/sync/pairs/test_visit_hours.py"],
+    "policy_changes": ["unit/sync/inbound/test_person_policies.py"],
     "deliver": ["unit/sync/outbound/test_delivering.py", "unit/sync/outbound/test_deliverer.py"],
     "patient_guard": ["unit/sync/guards/test_patient_guard.py", "unit/sync/guards/test_held_patients.py"],
-    "quarantined": ["unit/sync/guards/test_held_patients.py"],
+    "quarantine": ["unit/sync/guards/test_held_patients.py"],
 }
 """Sync modules whose own tests must cover every branch. No other tests run for them."""
-TESTED |= {module: DEDICATED_TESTS.get(module, SYNC_TESTS) for module in SYNC_MODULES}
+TESTS_BY_MODULE |= {module: DEDICATED_TESTS.get(module, SYNC_TESTS) for module in SYNC_MODULES}
 OWN_TESTS = {
-    "absorb": "absorbing",
+    "ingest": "absorbing",
     "find_pair": "finding_pairs",
     "claim": "claiming",
-    "settle": "settle",
-    "visit_hours": "visit_hours",
+    "results": "settle",
+    "slot_waits": "visit_hours",
     "patient_guard": "held_patients",
-    "quarantined": "held_patients",
+    "quarantine": "held_patients",
 }
 """The test file written for each sync module. Its tests run first."""
 
@@ -133,12 +162,14 @@ class Result(NamedTuple):
     killed: bool
 
 
-class Trial(NamedTuple):
+class ChildProcess(NamedTuple):
+    """A forked process that runs the tests for one mutant, or for the unmodified code if `mutant` is None."""
+
     pid: int
     module: str
     mutant: Mutant | None
     pipe: int  # a pipe that receives the index of the failing test
-    folder: Path  # the temporary directory of its tests
+    directory: Path  # the temporary directory of its tests
 
 
 def write_line(line: str) -> None:
@@ -157,19 +188,20 @@ class MutationRunner:
         self.modules, self.jobs, self.sample, self.seconds = modules, jobs, sample, seconds
         self.all_mutants: list[tuple[str, Mutant]] = []  # includes mutants outside the sample
         self.results: list[Result] = []
-        self.failing: list[str] = []  # modules whose tests fail without a mutant
+        self.failed_modules: list[str] = []  # modules whose tests fail without a mutant
         # For each mutated function, the number of kills by test index.
         self.kills: dict[str, Counter[int]] = defaultdict(Counter)
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
-        items = {module: _items(session, TESTED[module]) for module in self.modules}
+        """Replace pytest's test loop. No mutant is tested if the tests fail on the unmodified code."""
+        items = {module: _items(session, TESTS_BY_MODULE[module]) for module in self.modules}
         sync_tests = dict.fromkeys(
-            name for module in self.modules if module in SYNC_MODULES for name in TESTED[module]
+            name for module in self.modules if module in SYNC_MODULES for name in TESTS_BY_MODULE[module]
         )
         items |= {module: _items(session, sync_tests) for module in self.modules if module in SYNC_MODULES}
         coverage = ConditionCoverage([module for module in self.modules if module in SYNC_MODULES])
         coverage.measure(items[coverage.modules[0]] if coverage.modules else [])
-        self.failing = [
+        self.failed_modules = [
             *coverage.failed,
             *(
                 module
@@ -177,20 +209,20 @@ class MutationRunner:
                 if module not in SYNC_MODULES and not _passes_unmutated(session, items, module)
             ),
         ]
-        work = [job for module in self.modules for job in self._select_mutants(module)]
-        running: dict[int, Trial] = {}
-        for module, mutant in [] if self.failing else work:
-            kills = self.kills[f"{module} {mutant.where}"]
+        pending = [job for module in self.modules for job in self._select_mutants(module)]
+        running: dict[int, ChildProcess] = {}
+        for module, mutant in [] if self.failed_modules else pending:
+            kills = self.kills[f"{module} {mutant.definition}"]
             if module in SYNC_MODULES:
                 order = coverage.candidate_tests(module, mutant, kills, self.seconds)
                 if not order:
-                    self._record_result(module, mutant, killed=False, how="no test takes the other branch")
+                    self._record_result(module, mutant, killed=False, reason="no test takes the other branch")
                     continue
             else:
                 order = sorted(range(len(items[module])), key=lambda test: -kills[test])
             cpu_limit_seconds = CPU_LIMIT_SECONDS if module not in SYNC_MODULES else int(2 * self.seconds) + 4
-            trial = _start(session, items[module], order, module, mutant, cpu_limit_seconds)
-            running[trial.pid] = trial
+            child_process = _start(session, items[module], order, module, mutant, cpu_limit_seconds)
+            running[child_process.pid] = child_process
             if len(running) >= self.jobs:
                 self._reap_one(running)
         while running:
@@ -198,6 +230,7 @@ class MutationRunner:
         return True
 
     def _select_mutants(self, module: str) -> list[tuple[str, Mutant]]:
+        """Return all mutants of a module, or a random sample if `--sample` is set."""
         candidates = [
             (module, mutant)
             for mutant in mutants(path_of(module).read_text("utf-8"), branches=module in SYNC_MODULES)
@@ -207,19 +240,22 @@ class MutationRunner:
             return candidates
         return random.Random(f"{module} {self.sample}").sample(candidates, self.sample)  # reproducible
 
-    def _reap_one(self, running: dict[int, Trial]) -> None:
+    def _reap_one(self, running: dict[int, ChildProcess]) -> None:
+        """Wait for a child process to exit and store its result. Any failure means that the mutant was
+        killed.
+        """
         child, status = os.wait()
-        _, module, mutant, pipe, folder = running.pop(child)
-        shutil.rmtree(folder, ignore_errors=True)
+        _, module, mutant, pipe, directory = running.pop(child)
+        shutil.rmtree(directory, ignore_errors=True)
         assert mutant is not None
         with os.fdopen(pipe) as file:
-            self.kills[f"{module} {mutant.where}"].update(map(int, file.read().split()))
-        self._record_result(module, mutant, killed=status != 0, how="survived")
+            self.kills[f"{module} {mutant.definition}"].update(map(int, file.read().split()))
+        self._record_result(module, mutant, killed=status != 0, reason="survived")
 
-    def _record_result(self, module: str, mutant: Mutant, *, killed: bool, how: str) -> None:
+    def _record_result(self, module: str, mutant: Mutant, *, killed: bool, reason: str) -> None:
         self.results.append(Result(module, mutant, killed))
         if not killed:
-            sys.stderr.write(f"{how}: {module}:{mutant.line} {mutant.where}: {mutant.what}\n")
+            sys.stderr.write(f"{reason}: {module}:{mutant.line} {mutant.definition}: {mutant.description}\n")
         if len(self.results) % 50 == 0:
             sys.stderr.write(f"{len(self.results)} tested, current module: {module}\n")
 
@@ -236,7 +272,7 @@ class ConditionCoverage:
         self.seconds: list[float] = []
         self.files: list[str] = []
         self.tests: dict[tuple[str, str, bool], set[int]] = defaultdict(set)
-        self.rarest: dict[tuple[str, str, int], int] = {}
+        self.rarity: dict[tuple[str, str, int], int] = {}
         """For each function and test, the number of tests that share the rarest outcome it reaches there."""
         self.failed: list[str] = []
 
@@ -257,7 +293,7 @@ class ConditionCoverage:
         for (module, condition, _), tests in self.tests.items():
             for test in tests:
                 key = module, condition.partition(" ")[0], test
-                self.rarest[key] = min(len(tests), self.rarest.get(key, len(tests)))
+                self.rarity[key] = min(len(tests), self.rarity.get(key, len(tests)))
 
     def candidate_tests(self, module: str, mutant: Mutant, kills: Counter[int], seconds: float) -> list[int]:
         """Return the tests that can detect a mutant, up to a budget of `seconds`.
@@ -271,7 +307,12 @@ class ConditionCoverage:
 
         def priority(test: int) -> tuple[bool, int, int, float]:
             is_other_file = self.files[test] != OWN_TESTS.get(module)
-            return is_other_file, -kills[test], self.rarest[module, mutant.where, test], self.seconds[test]
+            return (
+                is_other_file,
+                -kills[test],
+                self.rarity[module, mutant.definition, test],
+                self.seconds[test],
+            )
 
         for test in sorted(candidates, key=priority):
             if total_seconds < seconds:
@@ -284,16 +325,16 @@ class ConditionCoverage:
         return value
 
     def _install_all(self, module: str, *, probes: bool) -> None:
-        for where, tree in probed(path_of(module).read_text("utf-8"), probes=probes):
-            install(module_of(module), where, tree)
+        for definition, tree in probed(path_of(module).read_text("utf-8"), probes=probes):
+            install(module_of(module), definition, tree)
 
 
 def _passes_unmutated(
     session: pytest.Session, items: Mapping[str, Sequence[pytest.Item]], module: str
 ) -> bool:
     """Return whether the module's tests pass without a mutant."""
-    trial = _start(session, items[module], range(len(items[module])), module, None)
-    return os.waitpid(trial.pid, 0)[1] == 0
+    child_process = _start(session, items[module], range(len(items[module])), module, None)
+    return os.waitpid(child_process.pid, 0)[1] == 0
 
 
 def _items(session: pytest.Session, names: Iterable[str]) -> list[pytest.Item]:
@@ -314,15 +355,15 @@ def _start(
     module: str,
     mutant: Mutant | None,
     cpu_limit_seconds: int = CPU_LIMIT_SECONDS,
-) -> Trial:
+) -> ChildProcess:
     """Fork a process that exits with 0 if no test detects the mutant. If `mutant` is None, change nothing."""
     read_fd, write_fd = os.pipe()
-    folder = Path(tempfile.mkdtemp(prefix="mutant-"))
+    directory = Path(tempfile.mkdtemp(prefix="mutant-"))
     child = os.fork()
     if child:
         os.close(write_fd)
-        return Trial(child, module, mutant, read_fd, folder)
-    session.config._tmp_path_factory._basetemp = folder  # type: ignore[attr-defined]  # a separate `tmp_path`
+        return ChildProcess(child, module, mutant, read_fd, directory)
+    session.config._tmp_path_factory._basetemp = directory  # type: ignore[attr-defined]  # a separate `tmp_path`
     signal.alarm(20 * cpu_limit_seconds)  # a mutant may make a test wait forever
     resource.setrlimit(
         resource.RLIMIT_CPU, (cpu_limit_seconds, cpu_limit_seconds)
@@ -331,7 +372,7 @@ def _start(
     os.dup2(1, 2)
     try:
         if mutant is not None:
-            install(module_of(module), mutant.where, mutant.tree)
+            install(module_of(module), mutant.definition, mutant.tree)
         for number in order:
             items[number].config.hook.pytest_runtest_protocol(item=items[number], nextitem=None)
             if session.testsfailed:
@@ -342,34 +383,39 @@ def _start(
     os._exit(0 if items else 2)
 
 
-def install(module: ModuleType, where: str, tree: ast.Module) -> None:
+def install(module: ModuleType, definition: str, tree: ast.Module) -> None:
     """Install mutated code so that it also affects modules that have already imported the original."""
     namespace = {**vars(module)}
     exec(compile(tree, str(module.__file__), "exec"), namespace)  # noqa: S102  # mutated medmost source
-    name, _, method = where.partition(".")
-    old, new = getattr(module, name), namespace[name]
+    name, _, method = definition.partition(".")
+    previous, updated = getattr(module, name), namespace[name]
     if method:
-        old, new = vars(old)[method], vars(new)[method]
-    old, new = (member.fget if isinstance(member, property) else member for member in (old, new))
-    if isinstance(old, FunctionType):
-        old.__code__, old.__defaults__, old.__kwdefaults__ = (
-            new.__code__,
-            new.__defaults__,
-            new.__kwdefaults__,
+        previous, updated = vars(previous)[method], vars(updated)[method]
+    previous, updated = (
+        member.fget if isinstance(member, property) else member for member in (previous, updated)
+    )
+    if isinstance(previous, FunctionType):
+        previous.__code__, previous.__defaults__, previous.__kwdefaults__ = (
+            updated.__code__,
+            updated.__defaults__,
+            updated.__kwdefaults__,
         )
         return
     for importer in [loaded for key, loaded in sys.modules.items() if key.startswith(("medmost.", "unit."))]:
         for alias, value in list(vars(importer).items()):
-            if value is old:
-                setattr(importer, alias, new)
+            if value is previous:
+                setattr(importer, alias, updated)
     for member in vars(module).values():  # update default arguments too
         if isinstance(member, FunctionType) and member.__defaults__:
-            member.__defaults__ = tuple(new if value is old else value for value in member.__defaults__)
+            member.__defaults__ = tuple(
+                updated if value is previous else value for value in member.__defaults__
+            )
 
 
 # ---------------------------------------------------------------- all mutants
-def explained() -> dict[tuple[str, str, str], str]:
-    document = tomllib.loads(EXPLAINED.read_text(encoding="utf-8")) if EXPLAINED.exists() else {}
+def load_survivors() -> dict[tuple[str, str, str], str]:
+    """Parse survivors.toml and return the reason for each (module, definition, description)."""
+    document = tomllib.loads(SURVIVORS_FILE.read_text(encoding="utf-8")) if SURVIVORS_FILE.exists() else {}
     return {
         (entry["module"], entry["where"], entry["what"]): entry["why"]
         for entry in document.get("survivor", [])
@@ -380,18 +426,18 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("modules", nargs="*", choices=[*TESTED, "way", []], metavar="MODULE")
+    parser.add_argument("modules", nargs="*", choices=[*TESTS_BY_MODULE, "way", []], metavar="MODULE")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     parser.add_argument("--sample", type=int, default=0)
     parser.add_argument("--seconds", type=float, default=10.0)
     parser.add_argument("--survivors", action="store_true")
     args = parser.parse_args()
-    selected = args.modules or [module for module in TESTED if module not in SYNC_MODULES]
+    selected = args.modules or [module for module in TESTS_BY_MODULE if module not in SYNC_MODULES]
     selected = list(SYNC_MODULES) if "way" in selected else selected
     runner, started = MutationRunner(selected, args.jobs, args.sample, args.seconds), time.monotonic()
-    prepare()
-    files = sorted({name.partition("::")[0] for module in runner.modules for name in TESTED[module]})
-    quiet = [
+    configure_hypothesis()
+    files = sorted({name.partition("::")[0] for module in runner.modules for name in TESTS_BY_MODULE[module]})
+    pytest_options = [
         "-q",
         "-s",
         "--tb=native",
@@ -403,16 +449,16 @@ def main() -> int:
         "ignore::pytest.PytestWarning",
         "--hypothesis-profile=mutants",
     ]
-    pytest.main([*quiet, *(str(TESTS / file) for file in files)], [runner])
-    if runner.failing or not runner.results:
+    pytest.main([*pytest_options, *(str(TESTS / file) for file in files)], [runner])
+    if runner.failed_modules or not runner.results:
         write_line(
-            f"tests fail without a mutant: {', '.join(runner.failing) or 'they could not be collected'}"
+            f"tests fail without a mutant: {', '.join(runner.failed_modules) or 'collection failed'}"
         )
         return 1
     return report(runner, time.monotonic() - started, print_all=args.survivors)
 
 
-def prepare() -> None:
+def configure_hypothesis() -> None:
     """Make the generated test examples deterministic and limit their number."""
     os.environ.setdefault("MEDMOST_MERGE_SAMPLES", "4000")
     checks = [HealthCheck.too_slow, HealthCheck.filter_too_much]
@@ -429,9 +475,12 @@ def prepare() -> None:
 
 
 def report(runner: MutationRunner, seconds: float, *, print_all: bool) -> int:
-    reasons, results = explained(), runner.results
+    """Print the scores. Return 1 if a survivor is unexplained or stale, or a score is too low."""
+    reasons, results = load_survivors(), runner.results
     survivors = [
-        (result.module, result.mutant.where, result.mutant.what) for result in results if not result.killed
+        (result.module, result.mutant.definition, result.mutant.description)
+        for result in results
+        if not result.killed
     ]
     scores = {}
     for module in dict.fromkeys(result.module for result in results):
@@ -439,17 +488,20 @@ def report(runner: MutationRunner, seconds: float, *, print_all: bool) -> int:
         scores[module] = sum(outcomes) / len(outcomes)
     for key in survivors:
         if print_all or key not in reasons:
-            module, where, what = (text.replace("\\", "\\\\").replace('"', '\\"') for text in key)
-            why = reasons.get(key, "")
+            module, definition, description = (text.replace("\\", "\\\\").replace('"', '\\"') for text in key)
+            reason = reasons.get(key, "")
             write_line(
-                f'[[survivor]]\nmodule = "{module}"\nwhere = "{where}"\nwhat = "{what}"\nwhy = "{why}"\n'
+                f'[[survivor]]\nmodule = "{module}"\nwhere = "{definition}"\n'
+                f'what = "{description}"\nwhy = "{reason}"\n'
             )
-    not_sampled = {(module, mutant.where, mutant.what) for module, mutant in runner.all_mutants} - {
-        (result.module, result.mutant.where, result.mutant.what) for result in results
-    }
+    not_sampled = {
+        (module, mutant.definition, mutant.description) for module, mutant in runner.all_mutants
+    } - {(result.module, result.mutant.definition, result.mutant.description) for result in results}
     stale = [key for key in reasons if key[0] in scores and key not in survivors and key not in not_sampled]
-    for module, where, what in stale:
-        write_line(f"explained in survivors.toml, but killed or removed: {module} {where}: {what}")
+    for module, definition, description in stale:
+        write_line(
+            f"explained in survivors.toml, but killed or removed: {module} {definition}: {description}"
+        )
     unexplained = [key for key in survivors if key not in reasons]
     killed = sum(result.killed for result in results)
     sample_note = f" of {len(runner.all_mutants)}, sampled {runner.sample} per module" if not_sampled else ""

@@ -41,8 +41,8 @@ BUILTIN_SWAPS = {"any": "all", "all": "any", "min": "max", "max": "min"}
 
 
 class Mutant(NamedTuple):
-    where: str  # the qualified name of the function or module constant
-    what: str  # the original and the mutated line, which identify the mutant
+    definition: str  # the qualified name of the function or module constant
+    description: str  # the original and the mutated line, which identify the mutant
     tree: ast.Module
     line: int  # the line number of the change
     condition: str = ""  # the condition that distinguishes the mutant from the original; see `probed`
@@ -52,7 +52,7 @@ class Mutant(NamedTuple):
 class Change(NamedTuple):
     """A mutation. Calling `make` applies it in place and returns a function that undoes it."""
 
-    make: Callable[[], Callable[[], object]]
+    apply: Callable[[], Callable[[], object]]
     condition: ast.AST
     outcome: bool | None
 
@@ -61,20 +61,25 @@ def mutants(source: str, *, branches: bool = False) -> Iterator[Mutant]:
     """Yield every mutant of a module, one definition at a time."""
     tree = ast.parse(source)
     counts: dict[tuple[str, str], int] = {}
-    for where, root in _definitions(tree):
+    for definition, root in _definitions(tree):
         before, ignored = ast.unparse(root).splitlines(), set(_ignored_nodes(root))
-        names, boolean_nodes = _names(where, root), _boolean_nodes(root)
+        names, boolean_nodes = _names(definition, root), _boolean_nodes(root)
         for node in ast.walk(root):
             line = _line(node, root)
             changes = _branch_changes(node, boolean_nodes) if branches else map(_plain, _changes(node))
             for change in () if id(node) in ignored else changes:
-                undo = change.make()
-                name = (where, _describe_change(before, ast.unparse(root).splitlines()))
+                undo = change.apply()
+                name = (definition, _describe_change(before, ast.unparse(root).splitlines()))
                 counts[name] = counts.get(name, 0) + 1
                 number = f" #{counts[name]}" if counts[name] > 1 else ""
                 condition = names.get(id(change.condition), "")
                 yield Mutant(
-                    where, name[1] + number, _extract(where, root, tree), line, condition, change.outcome
+                    definition,
+                    name[1] + number,
+                    _extract(definition, root, tree),
+                    line,
+                    condition,
+                    change.outcome,
                 )
                 undo()
 
@@ -88,10 +93,14 @@ def probed(source: str, *, probes: bool = True) -> Iterator[tuple[str, ast.Modul
     If `probes` is false, yield the original functions, which removes the instrumentation.
     """
     tree = ast.parse(source)
-    for where, root in _definitions(tree):
+    for definition, root in _definitions(tree):
         if isinstance(root, ast.Assign):
             continue
-        ignored, boolean_nodes, names = set(_ignored_nodes(root)), _boolean_nodes(root), _names(where, root)
+        ignored, boolean_nodes, names = (
+            set(_ignored_nodes(root)),
+            _boolean_nodes(root),
+            _names(definition, root),
+        )
         conditions = {
             id(change.condition): names[id(change.condition)]
             for node in ast.walk(root)
@@ -99,7 +108,7 @@ def probed(source: str, *, probes: bool = True) -> Iterator[tuple[str, ast.Modul
             for change in _branch_changes(node, boolean_nodes)
         }
         _Probes(conditions if probes else {}).visit(root)
-        yield where, _extract(where, root, tree)
+        yield definition, _extract(definition, root, tree)
 
 
 class _Probes(ast.NodeTransformer):
@@ -114,9 +123,9 @@ class _Probes(ast.NodeTransformer):
         return ast.Call(ast.Name(PROBE, ast.Load()), [ast.Constant(name), node], [])
 
 
-def _names(where: str, root: ast.AST) -> dict[int, str]:
+def _names(definition: str, root: ast.AST) -> dict[int, str]:
     """Return a name for every node of a function. The names are stable across parses of the same source."""
-    return {id(node): f"{where} {number}" for number, node in enumerate(ast.walk(root))}
+    return {id(node): f"{definition} {number}" for number, node in enumerate(ast.walk(root))}
 
 
 def _boolean_nodes(root: ast.AST) -> set[int]:
@@ -141,18 +150,18 @@ def _line(node: Any, root: Any) -> int:
     return int(getattr(part, "lineno", root.lineno))
 
 
-def _extract(where: str, root: Any, module: ast.Module) -> ast.Module:
+def _extract(definition: str, root: Any, module: ast.Module) -> ast.Module:
     """Return a module that contains only the function.
 
     For a constant, copy the entire module, because other constants may be derived from it.
     """
     if isinstance(root, ast.Assign):
         return ast.fix_missing_locations(_Operands().visit(copy.deepcopy(module)))
-    name, _, method = where.partition(".")
-    definition = _Operands().visit(copy.deepcopy(root))
+    name, _, method = definition.partition(".")
+    node = _Operands().visit(copy.deepcopy(root))
     if method:
-        definition = ast.ClassDef(name, bases=[], keywords=[], body=[definition], decorator_list=[])
-    return ast.fix_missing_locations(ast.Module([definition], type_ignores=[]))
+        node = ast.ClassDef(name, bases=[], keywords=[], body=[node], decorator_list=[])
+    return ast.fix_missing_locations(ast.Module([node], type_ignores=[]))
 
 
 class _Operands(ast.NodeTransformer):
@@ -212,7 +221,7 @@ def _changes(node: ast.AST) -> Iterator[Any]:
                 yield lambda index=index, op=op: _put(node.ops, index, COMPARISON_SWAPS[type(op)]())
     elif isinstance(node, ast.BoolOp):
         yield lambda: _set(node, "op", ast.And() if isinstance(node.op, ast.Or) else ast.Or())
-        yield from (change.make for change in _without_operands(node, set()))
+        yield from (change.apply for change in _without_operands(node, set()))
     elif isinstance(node, ast.BinOp) and type(node.op) in OPERATOR_SWAPS:
         yield lambda: _set(node, "op", OPERATOR_SWAPS[type(node.op)]())
     elif isinstance(node, ast.Constant):
@@ -221,12 +230,12 @@ def _changes(node: ast.AST) -> Iterator[Any]:
         yield lambda: _set(node, "id", BUILTIN_SWAPS[node.id])
     elif isinstance(node, ast.Return) and node.value is not None and not _is_none(node.value):
         yield lambda: _set(node, "value", ast.Constant(None))
-    yield from (change.make for change in _condition_changes(node))
+    yield from (change.apply for change in _condition_changes(node))
     yield from _statement_changes(node)
 
 
-def _plain(make: Callable[[], Callable[[], object]]) -> Change:
-    return Change(make, ast.Pass(), None)
+def _plain(apply: Callable[[], Callable[[], object]]) -> Change:
+    return Change(apply, ast.Pass(), None)
 
 
 def _branch_changes(node: ast.AST, boolean_nodes: set[int]) -> Iterator[Change]:
@@ -273,6 +282,7 @@ def _condition_changes(node: ast.AST) -> Iterator[Change]:
 
 
 def _statement_changes(node: ast.AST) -> Iterator[Any]:
+    """Yield mutations that replace a statement with `pass` if it is an assignment, a call or a jump."""
     for body in (getattr(node, name, None) for name in ("body", "orelse")):
         if not isinstance(body, list):
             continue
@@ -304,12 +314,14 @@ def _is_none(node: ast.AST) -> bool:
 
 
 def _set(node: Any, name: str, value: Any) -> Any:
-    old = getattr(node, name)
+    """Set an attribute and return a function that restores its previous value."""
+    previous = getattr(node, name)
     setattr(node, name, value)
-    return lambda: setattr(node, name, old)
+    return lambda: setattr(node, name, previous)
 
 
 def _put(items: list[Any], index: int, value: Any) -> Any:
-    old = items[index]
+    """Replace a list item and return a function that restores its previous value."""
+    previous = items[index]
     items[index] = value
-    return lambda: items.__setitem__(index, old)
+    return lambda: items.__setitem__(index, previous)

@@ -451,9 +451,7 @@ def main() -> int:
     ]
     pytest.main([*pytest_options, *(str(TESTS / file) for file in files)], [runner])
     if runner.failed_modules or not runner.results:
-        write_line(
-            f"tests fail without a mutant: {', '.join(runner.failed_modules) or 'collection failed'}"
-        )
+        write_line(f"tests fail without a mutant: {', '.join(runner.failed_modules) or 'collection failed'}")
         return 1
     return report(runner, time.monotonic() - started, print_all=args.survivors)
 

@@ -778,8 +778,8 @@ def test_observed_record_is_not_created_again(forgetful: Bench) -> None:
 def test_created_visit_canceled_unobserved_is_not_created_again(forgetful: Bench) -> None:
     """The origin ID identifies the visit although it has released its slot (rule: look-before-repeat)."""
     portal, mapping = forgetful.systems[E], forgetful.context.mappings["visit"]
-    fields = forgetful.people.new_fields("visit", NUMBER)
-    forgetful.systems[G].put("visit", forgetful.people.document("visit", G, fields))
+    fields = forgetful.users.new_fields("visit", NUMBER)
+    forgetful.systems[G].put("visit", forgetful.users.document("visit", G, fields))
     forgetful.sees_all("visit")
     task = forgetful.begins(E)
     forgetful.to(task, "write", before=False)

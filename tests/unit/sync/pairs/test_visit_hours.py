@@ -286,8 +286,8 @@ def test_visit_outside_schedule_has_no_slot(slots: Bench) -> None:
         slots.context.map_observation(item)
         for item in (
             visit(slots, E, "v"),
-            visit(slots, E, "w", schedule_id=None, **slots.people.time_slot()),
-            visit(slots, E, "x", schedule_id=None, status="cancelled", **slots.people.time_slot()),
+            visit(slots, E, "w", schedule_id=None, **slots.users.time_slot()),
+            visit(slots, E, "x", schedule_id=None, status="cancelled", **slots.users.time_slot()),
         )
     ]
     slots.database.write_sync(lambda tx: ingest_mapped(tx, slots.context, page, act="test"))
@@ -305,7 +305,7 @@ def test_slot_stays_marked_for_reading(slots: Bench) -> None:
 def test_vacated_slot_is_read_again(slots: Bench, end: str) -> None:
     slots.hears(visit(slots, E, "v"))
     slot(slots, "busy")
-    later = visit(slots, E, "v", 2, **slots.people.time_slot())
+    later = visit(slots, E, "v", 2, **slots.users.time_slot())
     slots.hears(later if end == "moved" else msgspec.structs.replace(later, doc=None))
     assert is_read_again(slots)
 

@@ -24,6 +24,12 @@ async def desk(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Desk]:
         yield instance
 
 
+@pytest_asyncio.fixture(autouse=True, loop_scope="module")
+async def _close_windows(desk: Desk) -> AsyncIterator[None]:
+    yield
+    await desk.watched.close_windows()
+
+
 async def test_operator_decision_reaches_both_systems(desk: Desk) -> None:
     citizen = desk.linked[0]
     number = str(citizen["policy_number"])

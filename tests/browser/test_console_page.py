@@ -166,6 +166,7 @@ async def screen(watched: Watched, tmp_path: Path) -> AsyncIterator[Screen]:
         stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
         serving = asyncio.create_task(serve(make_console(ports), "127.0.0.1", 0, stop, bound=port.set_result))
         yield Screen(backend, watched, f"http://127.0.0.1:{await port}", stop, token)
+        await watched.close_windows()
         stop.set()
         await serving
 

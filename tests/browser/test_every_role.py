@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 import pytest
 import pytest_asyncio
-from playwright.async_api import Page, expect
+from playwright.async_api import Page, Route, expect
 
 from browser.watched import (
     AXE,
@@ -212,6 +212,22 @@ async def test_a_control_outside_its_container_is_detected(matrix: Matrix) -> No
     select = page.locator("main td select").first
     await select.evaluate("select => { select.style.translate = '-40px'; }")
     assert len(await misplaced_controls(page)) == 1
+
+
+async def test_low_contrast_in_the_english_version_only_is_detected(matrix: Matrix) -> None:
+    async def add_faint_text(route: Route) -> None:
+        response = await route.fetch()
+        html = (await response.text()).replace("</main>", '<font color="#eee">Faint text</font></main>')
+        await route.fulfill(response=response, body=html)
+
+    page = await matrix.watched.page()
+    await page.goto(f"{matrix.here.url}/sign-in")
+    await page.route(page.url, add_faint_text)
+    problems = await shuts_out_in_english(page)
+    assert [problem[:3] for problem in problems] == [
+        (width, "light", "color-contrast") for width in (390, 1280)
+    ]
+    await page.close()
 
 
 async def test_longest_menu_fits_a_window_800_pixels_high(matrix: Matrix) -> None:

@@ -74,6 +74,12 @@ async def room(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Consol
         yield Console(server, watched)
 
 
+@pytest_asyncio.fixture(autouse=True, loop_scope="module")
+async def _close_windows(room: Console) -> AsyncIterator[None]:
+    yield
+    await room.watched.close_windows()
+
+
 async def test_form_is_submitted_after_the_session_expires(room: Console) -> None:
     page = await room.open_as("operator", "/conflicts/1")
     await page.locator("[name=value]").fill("Стрижова")

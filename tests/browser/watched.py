@@ -13,7 +13,9 @@ from urllib.parse import urljoin, urlsplit
 import pytest
 from playwright.async_api import Browser, Page, Request, async_playwright
 
-CHROMIUM = Path("/usr/bin/chromium")
+HEADLESS_SHELL = Path("/usr/lib/chromium/chromium-headless-shell")
+"""Chromium without its user interface, which needs about a third of the CPU time."""
+CHROMIUM = HEADLESS_SHELL if HEADLESS_SHELL.exists() else Path("/usr/bin/chromium")
 AXE = Path(__file__).parent / "axe" / "axe.min.js"
 FLAGS = [
     "--no-sandbox",
@@ -61,6 +63,17 @@ MISPLACED_CONTROLS_SCRIPT = """() => {
   return problems.slice(0, 3);
 }"""
 """Finds controls that extend beyond a card, cell, form, scrolling area or the window."""
+AXE_SCRIPT = """async (options) => {
+  const {violations} = await axe.run(document, {resultTypes: ["violations"], ...options});
+  return violations.map(({id, nodes}) => [id, nodes.slice(0, 3).map((node) => node.html.slice(0, 160))]);
+}"""
+TEXT_STYLES_SCRIPT = """() => {
+  const path = (node) => node ? `${path(node.parentElement)} ${node.tagName}.${node.classList}` : "";
+  const hasText = (node) => node.nodeType === Node.TEXT_NODE && node.data.trim();
+  const elements = [...document.querySelectorAll("body *")].filter((el) => [...el.childNodes].some(hasText));
+  return [...new Set(elements.map(path))].join("\\n");
+}"""
+"""Lists the tags and classes on the path to each text, which determine its colors and font."""
 MARKS = [
     pytest.mark.browser,
     pytest.mark.slow,
@@ -97,6 +110,13 @@ class Watched:
         page.on("request", lambda request: self._check_host(request.url))
         return page
 
+    async def close_windows(self) -> None:
+        """Close all windows. An open page keeps polling and repainting, which slows down later tests."""
+        count = len(self.complaints)
+        for context in self.browser.contexts:
+            await context.close()
+        del self.complaints[count:]  # requests that were interrupted by closing
+
     def _record(self, text: str) -> None:
         self.complaints.append(text)
 
@@ -118,47 +138,48 @@ async def chromium() -> AsyncIterator[Watched]:
         await browser.close()
 
 
-async def shuts_out(page: Page, *rules: str) -> list[tuple[str, list[str]]]:
+async def shuts_out(page: Page, *rules: str, contrast: bool = True) -> list[tuple[str, list[str]]]:
     """Return the axe-core violations (WCAG 2.2 and best practices), each as a rule ID and its elements.
 
-    If `rules` are given, only those rules are checked.
+    If `rules` are given, only those rules are checked. If `contrast` is false, color contrast is not checked.
     """
     if not await page.evaluate("'axe' in window"):
         await page.evaluate(AXE.read_text(encoding="utf-8"))
-    options = {"resultTypes": ["violations"]} | ({"runOnly": rules} if rules else {})
-    results = await page.evaluate("(wish) => axe.run(document, wish)", options)
-    return [
-        (violation["id"], [node["html"][:160] for node in violation["nodes"][:3]])
-        for violation in results["violations"]
-    ]
+    options = {"runOnly": rules} if rules else {"rules": {"color-contrast": {"enabled": contrast}}}
+    return [(rule, elements) for rule, elements in await page.evaluate(AXE_SCRIPT, options)]
 
 
-async def shuts_out_somebody(page: Page) -> list[tuple[object, ...]]:
+async def shuts_out_somebody(page: Page, *, contrast: bool = True) -> list[tuple[object, ...]]:
     """Return the page's accessibility problems at desktop and phone widths, in light and dark mode.
 
     Dark mode affects only colors, so all other rules are checked in light mode only.
     """
     problems: list[tuple[object, ...]] = []
-    for width in (390, 1280):
+    await page.emulate_media(color_scheme="light")
+    for width, schemes in ((390, ("light", "dark")), (1280, ("dark", "light"))):  # the fewest repaints
         await page.set_viewport_size({"width": width, "height": 900})
         problems += [] if await fits(page) else [(width, "wider than the window")]
         problems += [(width, problem) for problem in await misplaced_controls(page)]
-        await page.emulate_media(color_scheme="light")
-        problems += [(width, "light", *violation) for violation in await shuts_out(page)]
-        await page.emulate_media(color_scheme="dark")
-        problems += [(width, "dark", *violation) for violation in await shuts_out(page, "color-contrast")]
+        for scheme in schemes if contrast else ("light",):
+            await page.emulate_media(color_scheme=scheme)
+            rules = ("color-contrast",) if scheme == "dark" else ()
+            violations = await shuts_out(page, *rules, contrast=contrast)
+            problems += [(width, scheme, *violation) for violation in violations]
     return problems
 
 
 async def shuts_out_in_english(page: Page) -> list[tuple[object, ...]]:
-    """Return the accessibility problems of the English version of the page, as `shuts_out_somebody` does.
+    """Return the accessibility problems of the English version of a page that `shuts_out_somebody` checked.
 
-    The page is reloaded in the same window, which avoids loading axe-core again.
+    The page is reloaded in the same window, which avoids loading axe-core again. Color contrast is checked
+    again only if the English version has text in a style that the Russian version does not use.
     """
+    checked_styles = set((await page.evaluate(TEXT_STYLES_SCRIPT)).splitlines())
     await page.context.add_cookies([{"name": "lang", "value": "en", "url": urljoin(page.url, "/")}])
     lang = await page.evaluate(RELOAD_SCRIPT)
     problems: list[tuple[object, ...]] = [] if lang == "en" else [("in place of English", lang)]
-    return problems + await shuts_out_somebody(page)
+    new_styles = set((await page.evaluate(TEXT_STYLES_SCRIPT)).splitlines()) - checked_styles
+    return problems + await shuts_out_somebody(page, contrast=bool(new_styles))
 
 
 async def fits(page: Page) -> bool:

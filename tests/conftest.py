@@ -23,12 +23,16 @@ TMPFS, MIN_FREE_BYTES = "/dev/shm", 4 << 30  # noqa: S108  # only private direct
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
-    """Exclude objects created during test collection from garbage collection. They live until exit."""
+    """Exclude objects created during test collection from garbage collection. They live until exit.
+
+    The tests then run with the same collection thresholds as the service.
+    """
     gc.disable()
     try:
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(100_000, 10, 20)
         gc.enable()
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import json
 from datetime import date, datetime
+from functools import cache
 from typing import Any
 
 import pytest
@@ -86,8 +87,9 @@ def writable(mapping: KindMapping, side: Side) -> list[FieldRule]:
     ]
 
 
-def records(mapping: KindMapping, side: Side) -> st.SearchStrategy[dict[str, Any]]:
-    return st.fixed_dictionaries({field.name: canonical(field) for field in writable(mapping, side)})
+@cache
+def records(kind: str, side: Side) -> st.SearchStrategy[dict[str, Any]]:
+    return st.fixed_dictionaries({field.name: canonical(field) for field in writable(MAPPINGS[kind], side)})
 
 
 @pytest.mark.parametrize(("kind", "side"), EVERY)
@@ -95,9 +97,9 @@ def records(mapping: KindMapping, side: Side) -> st.SearchStrategy[dict[str, Any
 @given(data=st.data())
 def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
-    onto = mapping.write(side, data.draw(records(mapping, side)), {"ownField": {"kept": [1]}})
+    onto = mapping.write(side, data.draw(records(kind, side)), {"ownField": {"kept": [1]}})
     before, original = mapping.read(side, onto).fields, copy.deepcopy(onto)
-    for name, value in data.draw(records(mapping, side)).items():
+    for name, value in data.draw(records(kind, side)).items():
         after = mapping.write(side, {name: value}, onto)
         assert mapping.read(side, after).fields == {**before, name: value}
         assert after["ownField"] == {"kept": [1]}
@@ -109,7 +111,7 @@ def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) ->
 @given(data=st.data())
 def test_writing_read_values_changes_nothing(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
-    doc = mapping.write(side, data.draw(records(mapping, side)), {"ownField": 1})
+    doc = mapping.write(side, data.draw(records(kind, side)), {"ownField": 1})
     assert mapping.write(side, mapping.read(side, doc).fields, doc) == doc
 
 

@@ -89,7 +89,8 @@ def test_lens_laws_hold_for_field(kind: str, side: Side, field: FieldRule, leaf:
     form = location.form or ""
     missing_classes = classes_of(form)
     law = Law(mapping, side, field, leaf, lens)
-    for wire in draws(location.form, wire_codes, DRAWS, f"{kind} {side} {leaf.name}"):
+    values = draws(location.form, wire_codes, DRAWS, f"{kind} {side} {leaf.name}")
+    for wire in {repr(value): value for value in values}.values():  # small domains repeat their values
         missing_classes -= {name for name in missing_classes if CLASSES[name][0](wire)}
         law.holds(show(sample, field, leaf, side, wire), sample, wire)
     assert not missing_classes, "these value classes were never generated"

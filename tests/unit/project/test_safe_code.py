@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -68,19 +69,35 @@ CONNECTING_MODULES = {
 """Each module that opens connections, with the setting that provides the address."""
 
 
-def calls() -> Iterator[tuple[str, str, ast.Call]]:
-    for path in SOURCES:
-        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
-            if isinstance(node, ast.Call):
-                yield f"{path.name}:{node.lineno}", ast.unparse(node.func), node
+@cache
+def nodes_in(path: Path) -> list[ast.AST]:
+    return list(ast.walk(ast.parse(path.read_text(encoding="utf-8"))))
+
+
+@cache
+def calls() -> list[tuple[str, str, ast.Call]]:
+    return [
+        (f"{path.name}:{node.lineno}", ast.unparse(node.func), node)
+        for path in SOURCES
+        for node in nodes_in(path)
+        if isinstance(node, ast.Call)
+    ]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _release_syntax_trees() -> Iterator[None]:
+    """Free the cached trees, which would slow down garbage collection in later tests."""
+    yield
+    calls.cache_clear()
+    nodes_in.cache_clear()
 
 
 def names_in(path: Path) -> set[str]:
     """Return every name that a module imports or uses."""
-    tree = ast.parse(path.read_text(encoding="utf-8"))
-    names = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}
-    names |= {node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute)}
-    for node in ast.walk(tree):
+    nodes = nodes_in(path)
+    names = {node.id for node in nodes if isinstance(node, ast.Name)}
+    names |= {node.attr for node in nodes if isinstance(node, ast.Attribute)}
+    for node in nodes:
         if isinstance(node, ast.Import | ast.ImportFrom):
             names |= {alias.name for alias in node.names} | {getattr(node, "module", None) or ""}
     return names

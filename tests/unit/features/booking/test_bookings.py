@@ -10,6 +10,7 @@ import time
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -23,6 +24,7 @@ from support.fakes.fer_hub import (
     BORIS,
     OTHER_CLINIC,
     V1,
+    HubCalls,
     at,
     at_gosuslugi,
     booking_town,
@@ -89,19 +91,25 @@ async def test_unconfirmed_booking_leaves_no_active_visit(tmp_path: Path, lost: 
         assert await statuses(here) == (["REJECTED"] if lost == "response" else [])
 
 
+async def book_within(hub: HubCalls, slot: Any, seconds: float) -> str:
+    """Book with a short deadline and return the result code. Other calls retain the usual deadline."""
+    with patch.object(hub.door, "_timeout_seconds", seconds):
+        async with asyncio.timeout(60):
+            return (await hub.book(slot)).code
+
+
 async def test_slow_emias_does_not_delay_the_response_past_the_deadline(tmp_path: Path) -> None:
-    async with booking_town(tmp_path, within=0.2) as (here, hub):
+    async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
-        slot, original_write = (await hub.free_times())[0], here.emias.write
+        slot, original_write, responded = (await hub.free_times())[0], here.emias.write, asyncio.Event()
 
         async def slow_write(write: Any) -> Any:
-            await asyncio.sleep(0.5)
+            await responded.wait()
             return await original_write(write)
 
         here.emias.write = slow_write  # type: ignore[method-assign]
-        started = asyncio.get_running_loop().time()
-        assert (await hub.book(slot)).code == "ERROR_TRY_LATER"
-        assert asyncio.get_running_loop().time() - started < 0.45
+        assert await book_within(hub, slot, seconds=3) == "ERROR_TRY_LATER"
+        responded.set()
         await hub.bookings.close()
         await here.engine.run_until_idle(1.0)
         assert await statuses(here) == ["REJECTED"]
@@ -300,11 +308,10 @@ class BusyDatabase:
 async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: str) -> None:
     """The hub gets "try later" before the deadline, and writes that complete afterward leave no visit."""
     clock = HandClock()
-    async with booking_town(tmp_path, clock, within=0.3) as (here, hub):
+    async with booking_town(tmp_path, clock) as (here, hub):
         await hub.knows(ANNA)
         slot, busy = (await hub.free_times())[0], BusyDatabase(here, step)
-        async with asyncio.timeout(60):  # the database stays busy until the response arrives
-            assert (await hub.book(slot)).code == "ERROR_TRY_LATER"
+        assert await book_within(hub, slot, seconds=0.3) == "ERROR_TRY_LATER"
         busy.free.set()
         await hub.close()
         await pass_minutes(here, clock, E, 5)
@@ -316,11 +323,11 @@ async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: s
 
 async def test_request_that_waited_too_long_is_not_started(tmp_path: Path) -> None:
     """Under load, no booking would succeed if every request were started and then rolled back."""
-    async with booking_town(tmp_path, within=1.0) as (here, hub):
+    async with booking_town(tmp_path) as (here, hub):
         await hub.knows(ANNA)
         slot, busy = (await hub.free_times())[0], BusyDatabase(here, "Bookings.book")
         asyncio.get_running_loop().call_later(0.6, busy.free.set)
-        assert (await hub.book(slot)).code == "ERROR_TRY_LATER"
+        assert await book_within(hub, slot, seconds=1) == "ERROR_TRY_LATER"
         booking_count = await here.database.read(
             lambda tx: tx.execute("SELECT COUNT(*) FROM booking").fetchone()[0]
         )

@@ -11,7 +11,7 @@ unexport PYTHONDONTWRITEBYTECODE
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
 install = $(BIN)/uv pip install --quiet --python $(BIN)/python $(1) || $(PIP) $(1)
 
-.PHONY: help setup production setup-dev system services demo test check translations docs bench bench-peers city performance migration fhir simulate booking register chaos mutants malformed former lock release weaknesses clean
+.PHONY: help setup production setup-dev system services demo test test-full check translations docs bench bench-peers city performance migration fhir simulate booking register chaos mutants malformed former lock release weaknesses clean
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -122,10 +122,18 @@ malformed: setup-dev ## send a million malformed inputs to the parsers of extern
 	MEDMOST_FULL=1 $(BIN)/python -m pytest tests/unit/files/test_malformed_input.py $(ARGS)
 
 RELEASED := e23ecac
-former: setup-dev ## test that the previous release still works with its database after an upgrade is rolled back
-	test -x build/former/.venv/bin/medmost || { mkdir -p build/former \
-		&& git archive $(RELEASED) | tar -x -C build/former && $(MAKE) -C build/former setup; }
-	MEDMOST_FORMER=$(CURDIR)/build/former/.venv/bin $(BIN)/python -m pytest tests/e2e/cli/test_former_program.py $(ARGS)
+FORMER := $(CURDIR)/build/former/.venv/bin
+$(FORMER)/medmost:
+	mkdir -p build/former
+	git archive $(RELEASED) | tar -x -C build/former
+	$(MAKE) -C build/former setup
+
+former: setup-dev $(FORMER)/medmost ## test that the previous release still works with its database after an upgrade is rolled back
+	MEDMOST_FULL=1 MEDMOST_FORMER=$(FORMER) $(BIN)/python -m pytest tests/e2e/cli/test_former_program.py $(ARGS)
+
+FULL_TESTS = $(shell grep -rl --include='test_*.py' 'mark\.full' tests)
+test-full: setup-dev $(FORMER)/medmost ## run the long tests that `make test` skips: planted mistakes, incidents, rollback to a release
+	MEDMOST_FULL=1 MEDMOST_FORMER=$(FORMER) $(BIN)/python -m pytest -n $(JOBS) -m full $(FULL_TESTS) $(ARGS)
 
 COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header
 lock: setup-dev ## regenerate the hashed lock files; ARGS=--upgrade selects the latest versions

@@ -23,6 +23,7 @@ from support.ports import free_port
 PREVIOUS_BIN = os.environ.get("MEDMOST_FORMER")
 pytestmark = [
     pytest.mark.slow,
+    pytest.mark.full,
     pytest.mark.timeout(600),
     pytest.mark.skipif(not PREVIOUS_BIN, reason="the released program: make former builds it"),
 ]

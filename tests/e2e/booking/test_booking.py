@@ -91,7 +91,11 @@ async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> Non
             slot, before = (await hub.free_times())[0], set(await visits(systems))
             await systems.faults("emias", {"method": "POST", "path": "/api/v1/visits", "effect": "slow-drip"})
             calling = asyncio.create_task(hub.call("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>"))
-            await asyncio.sleep(0.7)  # EMIAS has booked and is responding slowly
+
+            async def booked() -> bool:
+                return set(await visits(systems)) != before
+
+            await until(booked, "the visit in EMIAS, whose response is still in transit")
             await running.process.kill()
             with pytest.raises(aiohttp.ClientError):
                 await calling

@@ -19,6 +19,13 @@ from support.ports import free_port
 pytestmark = pytest.mark.slow
 
 
+@pytest.fixture(autouse=True)
+def _outside_make(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Remove the options and variables of `make test`, which the guide's `make demo` would inherit."""
+    for name in ("MAKEFLAGS", "MFLAGS", "MAKEOVERRIDES", "MAKELEVEL", "ARGS"):
+        monkeypatch.delenv(name, raising=False)
+
+
 def fixed_words(screen: str) -> list[str]:
     """Return the words of the start screen, without the addresses, paths and accounts that vary."""
     return [word for word in screen.split() if not re.search(r"/|moskvich|Demo-", word)]
@@ -32,9 +39,6 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
         "ARGS": f"--folder {tmp_path / 'demo'} --people 60 --life 0",
         "PYTHONUNBUFFERED": "1",
     }
-    # They pass on the ARGS of `make test`, which would take precedence.
-    for name in ("MAKEFLAGS", "MAKEOVERRIDES"):
-        environ.pop(name, None)
     log = tmp_path / "demo.log"
     with log.open("wb") as out:
         demo = await asyncio.create_subprocess_exec(

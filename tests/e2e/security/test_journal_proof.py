@@ -151,7 +151,7 @@ async def test_incident_stays_open_until_checkpoint_is_fully_published(
                 async def received() -> bool:
                     return events[-1:] == [expected]
 
-                await until(received, expected, 20)
+                await until(received, expected)
 
             await wait_for_event("anchor MM-JOURNAL-FILE")
             checkpoint_file.touch()

@@ -151,7 +151,7 @@ async def counted(here: Cage, kind: str, state: str) -> None:
     async def some() -> bool:
         return bool((await here.running.status())["kinds"][kind][state])
 
-    await until(some, f"a {kind} that is {state}", 20)
+    await until(some, f"a {kind} that is {state}")
 
 
 async def fall_ill(here: Cage, portal: str) -> None:
@@ -172,7 +172,7 @@ async def fall_ill(here: Cage, portal: str) -> None:
     async def one_more() -> bool:
         return bool((await here.running.status())["kinds"]["vaccination"]["invalid"] > before)
 
-    await until(one_more, "an unreadable vaccination", 20)
+    await until(one_more, "an unreadable vaccination")
     await systems.faults("emias")
     await disagree(here, portal)
     for effect in ("html-200", "truncated"):
@@ -182,7 +182,7 @@ async def fall_ill(here: Cage, portal: str) -> None:
     await until(lambda: subject(here, "нет связи"), "the notice of an outage", 40)
     await systems.faults("emias")
     await until(lambda: subject(here, "связь восстановлена"), "its all-clear", 40)
-    await until(lambda: subject(here, "отказ"), "the notice of a refusal", 20)
+    await until(lambda: subject(here, "отказ"), "the notice of a refusal")
 
 
 async def disagree(here: Cage, portal: str) -> None:
@@ -196,7 +196,7 @@ async def disagree(here: Cage, portal: str) -> None:
     async def disputed() -> bool:
         return bool((await here.running.status())["kinds"]["policy"]["conflict"] > known)
 
-    await until(disputed, "a dispute about a name", 20)
+    await until(disputed, "a dispute about a name")
     await here.run("resume", "policy")
 
 

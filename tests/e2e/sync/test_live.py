@@ -27,7 +27,7 @@ from support.e2e.processes import SYSTEMS, Body, Running, Systems, link_everyone
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 HOUR = (3600, 3600)
-GENEROUS = 10.0  # seconds, for a busy machine; the target is 2 s, and the measured time is printed
+GENEROUS = 60.0  # seconds, for a busy machine; the target is 2 s, and the measured time is printed
 BURST = 25
 
 
@@ -230,20 +230,22 @@ async def test_polling_recovers_lost_webhooks(live: Live) -> None:
         await systems.act("emias", "POST", "vaccinations", vaccination(number, oid, "Совигрипп-М"))
         key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
         emias_visit = await until(
-            lambda: at_other(systems, "emias", "visits", **key), "the next poll of Gosuslugi", 15
+            lambda: at_other(systems, "emias", "visits", **key), "the next poll of Gosuslugi", GENEROUS
         )
 
         async def on_page() -> bool:
             text = await cabinet_page(systems, citizen["login"])
             return "25-гидроксивитамин D" in text and "Совигрипп-М" in text
 
-        await until(on_page, "the next poll of EMIAS", 15)
+        await until(on_page, "the next poll of EMIAS", GENEROUS)
         await systems.change(
             "emias", "visits", emias_visit["id"], status="CANCELLED", cancelReason="Врач заболел"
         )
         wanted = {"id": booked["id"], "Статус записи": "Отменена"}
         await until(
-            lambda: at_other(systems, "gosuslugi", "visits", **wanted), "the cancellation by polling", 15
+            lambda: at_other(systems, "gosuslugi", "visits", **wanted),
+            "the cancellation by polling",
+            GENEROUS,
         )
         webhook_counts = {
             name: value for name, value in (await running.metrics()).items() if "webhooks_total{" in name

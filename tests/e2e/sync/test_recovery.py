@@ -325,9 +325,7 @@ async def killed_process_goes_on(systems: Systems, running: Running, here: str, 
     )
     written = len(await systems.effects("emias", client="medmost"))
     await systems.change("gosuslugi", "policies", here, Телефон="+7(916)2223355")
-    await until(
-        lambda: phone_there(systems, there, "+79162223355"), "the effect before the answer", within=20
-    )
+    await until(lambda: phone_there(systems, there, "+79162223355"), "the effect before the answer")
     await running.process.kill()
     await systems.faults("emias")
     await running.process.start()

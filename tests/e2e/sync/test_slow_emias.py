@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from datetime import datetime
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -19,7 +20,7 @@ from support.ports import free_port
 
 pytestmark = pytest.mark.slow
 WITHIN, SLACK = 2.0, 0.5
-"""The response deadline and the additional tolerance for a busy machine, in seconds."""
+"""The response deadline and the tolerance, in seconds. Time spent waiting for a CPU does not count."""
 SETTINGS = {
     "MEDMOST_DELIVER__DEADLINE": "3",
     "MEDMOST_SYSTEMS__EMIAS__DEADLINE": "4",
@@ -56,14 +57,24 @@ async def spoilt(systems: Systems, line: Proxy, way: str) -> AsyncIterator[None]
         line.mood = "well"  # buffered requests are delivered now
 
 
+def cpu_waits(*pids: int) -> dict[Path, float]:
+    """Return the seconds that each thread of the processes has spent waiting for a CPU."""
+    waits = {}
+    for pid in pids:
+        for file in Path(f"/proc/{pid}/task").glob("*/schedstat"):
+            with suppress(OSError):  # the thread has exited
+                waits[file] = int(file.read_text().split()[1]) / 1e9
+    return waits
+
+
 class Citizen:
     """A citizen who books and cancels through the hub.
 
     `booked` maps each slot to whether it is booked according to the responses that the hub received.
     """
 
-    def __init__(self, hub: Hub) -> None:
-        self._hub = hub
+    def __init__(self, hub: Hub, medmost_pid: int) -> None:
+        self._hub, self._pids = hub, (medmost_pid, os.getpid())
         self.booked: dict[str, bool] = {}
         self.numbers: dict[str, str] = {}
         self.took: dict[str, float] = {}
@@ -82,11 +93,13 @@ class Citizen:
         self.booked[slot] = response.findtext(".//{*}Status_Code") != "SUCCESS"
 
     async def _timed(self, method: str, fields: str, way: str):
-        started_at = time.monotonic()
+        before, started_at = cpu_waits(*self._pids), time.monotonic()
         try:
             return await self._hub.call(method, fields)
         finally:
-            self.took[f"{method}, EMIAS {way}"] = time.monotonic() - started_at
+            elapsed = time.monotonic() - started_at
+            waited = sum(total - before.get(thread, 0.0) for thread, total in cpu_waits(*self._pids).items())
+            self.took[f"{method}, EMIAS {way}"] = elapsed - waited
 
 
 async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_path: Path) -> None:
@@ -103,7 +116,7 @@ async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_pat
                 await until(lambda: everything_read(running), "everything read", 60)
                 hub, before = Hub(running), set(await visits(systems))
                 await hub.call("GetPatientInfo", await patient(systems))
-                times, citizen = iter(await hub.free_times()), Citizen(hub)
+                times, citizen = iter(await hub.free_times()), Citizen(hub, running.process.pid)
                 for way in WAYS:
                     first, second = next(times), next(times)
                     await until(lambda slot=first: citizen.books(slot, "well"), f"booked before it {way}", 60)

@@ -68,7 +68,7 @@ def main() -> int:
         from support.documents.scenarios import main as documents
 
         return documents(first_seed, args.documents, report)
-    if args.event_log:
+    if args.story:
         return _replay(random_plan(first_seed) if args.short else campaign_plan(first_seed))
     if args.day:
         return _run_idle_day(first_seed)

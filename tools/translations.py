@@ -115,7 +115,9 @@ def help_messages() -> Iterator[Entry]:
 
 
 DOMAINS: dict[str, Callable[[], Iterable[Entry]]] = {
-    "messages": lambda: python_messages({"_": ("message",), "pgettext": ("context", "message")}),
+    "messages": lambda: python_messages(
+        {"_": ("message",), "pgettext": ("context", "message"), "ngettext": ("message", "plural")}
+    ),
     "pages": page_messages,
     "citizen": citizen_messages,
     "help": help_messages,

@@ -79,6 +79,7 @@ from medmost.systems.connect import SecretsCallback
 from medmost.systems.contract import HandsOverDocuments, System
 from medmost.systems.signing.signer import signer_from_settings
 from medmost.systems.soap.envelope import Templates
+from medmost.translation import gettext as _
 
 LEASE_IN_DEADLINES = 3.25
 """The duration of a delivery lease, as a multiple of the write timeout.
@@ -314,9 +315,10 @@ async def _connect(
             registration = Registration(context, database, drafts.shelf, remd_client(config), apply_result)
         emias = systems[Side.EMIAS] if settings.remd.documents == "emias" else None
         if emias is not None and not isinstance(emias, HandsOverDocuments):
-            ru = "Система ЕМИАС не отдаёт подписанных документов: уберите gosuslugi.remd.documents"
-            en = "the EMIAS system does not provide signed documents: remove gosuslugi.remd.documents"
-            raise Fatal("MM-DOC-EMIAS", ru, en)
+            raise Fatal(
+                "MM-DOC-EMIAS",
+                _("the EMIAS system does not provide signed documents: remove gosuslugi.remd.documents"),
+            )
         command = settings.remd.doctor_command
         gost_only = config.environment.name == "production"
         return RemdChannel(

@@ -14,6 +14,7 @@ from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.operations.base import Answer, Request, decode
 from medmost.operations.progress import Progress, no_progress
+from medmost.translation import gettext as _
 
 
 def _operations_of(module: ModuleType) -> Iterator[tuple[type[Request[Any]], Callable[..., Awaitable[Any]]]]:
@@ -97,7 +98,7 @@ async def operate(
         Fatal MM-CLI-OPERATION: The operation does not exist, or the arguments are invalid.
     """
     if name not in REQUESTS:
-        raise Fatal("MM-CLI-OPERATION", f"Нет такой операции: {name}", f"no such operation: {name}")
+        raise Fatal("MM-CLI-OPERATION", _("no such operation: {name}").format(name=name))
     request = decode(REQUESTS[name], args)
     response = await run(app, request, progress)
     return request.exit_code(response), msgspec.to_builtins(response)

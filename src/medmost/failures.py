@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from medmost.domain.errors import MedmostError, Transient
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from asyncio import Event
@@ -39,8 +40,9 @@ def contained(error: Exception, event: str, **context: object) -> MedmostError:
     name = type(error).__name__
     return Transient(
         INTERNAL,
-        f"внутренняя ошибка ({name}): передайте в поддержку строку журнала работы с этим кодом",
-        f"an internal error occurred ({name}): send the log line that contains this code to support",
+        _("an internal error occurred ({name}): send the log line that contains this code to support").format(
+            name=name
+        ),
     )
 
 

@@ -13,7 +13,7 @@ a worker stores an error that two operators later view in different languages. `
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property
 from gettext import GNUTranslations, NullTranslations
 from pathlib import Path
@@ -42,6 +42,11 @@ class Message(NamedTuple):
         """Return the message of an error, or the texts of another bilingual object."""
         return cls(source.ru, source.en)
 
+    @classmethod
+    def from_dict(cls, texts: Mapping[str, str]) -> Message:
+        """Return the message in a JSON object that has the keys `ru` and `en`."""
+        return cls(texts["ru"], texts["en"])
+
     def text(self, lang: str) -> str:
         """Return the text in the given language."""
         return self.en if lang == "en" else self.ru
@@ -55,9 +60,16 @@ class Message(NamedTuple):
         en = {name: getattr(value, "en", value) for name, value in values.items()}
         return Message(self.ru.format_map(ru), self.en.format_map(en))
 
+    def map(self, function: Callable[[str], str]) -> Message:
+        """Apply a function to both texts."""
+        return Message(function(self.ru), function(self.en))
+
     def as_dict(self) -> dict[str, str]:
         """Return the texts by language, as they appear in JSON."""
         return {"ru": self.ru, "en": self.en}
+
+
+EMPTY = Message("", "")
 
 
 class Domain:
@@ -84,10 +96,17 @@ class Domain:
         """Like `gettext`, for an English message whose translation depends on the context."""
         return Message(self._russian.pgettext(context, message), message)
 
+    def ngettext(self, singular: str, plural: str, count: int) -> Message:
+        """Like `gettext`, for a message whose grammatical form depends on a number."""
+        return Message(
+            self._russian.ngettext(singular, plural, count), _ENGLISH.ngettext(singular, plural, count)
+        )
+
 
 _MESSAGES = Domain("messages")
 gettext = _MESSAGES.gettext
 pgettext = _MESSAGES.pgettext
+ngettext = _MESSAGES.ngettext
 
 
 def gettext_noop(message: str) -> str:
@@ -100,7 +119,13 @@ def verbatim(text: str) -> Message:
     return Message(text, text)
 
 
-def join(separator: str, messages: Iterable[Bilingual]) -> Message:
+def english_only(text: str) -> Message:
+    """Return a technical detail, such as an exception's text, that is omitted from the Russian message."""
+    return Message("", text)
+
+
+def join(separator: Message | str, messages: Iterable[Bilingual]) -> Message:
     """Join messages like `str.join`."""
     parts = list(messages)
-    return Message(separator.join(part.ru for part in parts), separator.join(part.en for part in parts))
+    ru, en = verbatim(separator) if isinstance(separator, str) else separator
+    return Message(ru.join(part.ru for part in parts), en.join(part.en for part in parts))

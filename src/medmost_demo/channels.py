@@ -26,6 +26,7 @@ from medmost.server.run import serve_app
 from medmost.store.channels import policy_checks
 from medmost.terminal.output import lang, localized, print_localized
 from medmost.terminal.progress import show_progress
+from medmost.translation import gettext as _
 from medmost_demo.channel_activity import Body, book_visit, complete_requests, export
 
 SIMULATOR_FLAGS: Final = ("--documents", "--hub", "--ferzl", "--events")
@@ -62,9 +63,7 @@ async def reserve_doctor(folder: Path, emias_url: str, people: list[Body]) -> Si
 
 async def invite_visitor(app: App, signer: Signer | None, password: str) -> list[str]:
     """Create the doctor's account, and return suggestions for trying the channels."""
-    booking = localized(
-        "КУ ФЭР: запишитесь к врачу в «Моём здоровье».", "КУ ФЭР: book a visit in «Моё здоровье»."
-    )
+    booking = localized(_("КУ ФЭР: book a visit in «Моё здоровье»."))
     if signer is None:
         return [booking]
     console = app.config.console.url
@@ -72,10 +71,10 @@ async def invite_visitor(app: App, signer: Signer | None, password: str) -> list
     command = f"{sys.executable} -m medmost_stand.doctor --archive documents.zip"
     citizen = f"{signer.citizen['login']} / {signer.citizen['password']}"
     signing = localized(
-        f"РЭМД: откройте {console}/signing как doctor / {password}, скачайте архив, выполните\n{command}\n"
-        f"и загрузите подписи. Результат появится в «Моём здоровье» у {citizen}",
-        f"РЭМД: open {console}/signing as doctor / {password}, download the archive, run\n{command}\n"
-        f"and upload the signatures. The result appears in «Моё здоровье» for {citizen}",
+        _(
+            "РЭМД: open {console}/signing as doctor / {password}, download the archive, run\n{command}\nand "
+            "upload the signatures. The result appears in «Моё здоровье» for {citizen}"
+        ).format(console=console, password=password, command=command, citizen=citizen)
     )
     return [booking, signing]
 
@@ -144,8 +143,7 @@ async def _wait_for(condition: Callable[[], Awaitable[bool]], server: asyncio.Ta
     deadline = time.monotonic() + _STEP_TIMEOUT_SECONDS
     while not await condition():
         if server.done() or time.monotonic() > deadline:
-            ru, en = "Каналы не завершили передачу данных", "the channels did not finish sending"
-            raise Fatal("MM-DEMO-STAND", ru, en)
+            raise Fatal("MM-DEMO-STAND", _("the channels did not finish sending"))
         await asyncio.sleep(0.5)
 
 
@@ -156,9 +154,10 @@ async def _print_counts(app: App) -> None:
     booked = sum(row.number for row in (await run(app, ShowBookings())).counts if row.outcome == "done")
     checked, statuses = await _received(app, "ferzl", "asked"), await _received(app, "smev3", "messages")
     print_localized(
-        f"РЭМД: зарегистрировано документов: {registered}, отклонено: {rejected}",
-        f"РЭМД: documents registered: {registered}, rejected: {rejected}",
+        _("РЭМД: documents registered: {registered}, rejected: {rejected}").format(
+            registered=registered, rejected=rejected
+        )
     )
-    print_localized(f"КУ ФЭР: записей к врачу: {booked}", f"КУ ФЭР: visits booked: {booked}")
-    print_localized(f"ФЕРЗЛ: проверено полисов: {checked}", f"ФЕРЗЛ: policies checked: {checked}")
-    print_localized(f"СМЭВ 3: передано статусов: {statuses}", f"СМЭВ 3: statuses sent: {statuses}")
+    print_localized(_("КУ ФЭР: visits booked: {booked}").format(booked=booked))
+    print_localized(_("ФЕРЗЛ: policies checked: {checked}").format(checked=checked))
+    print_localized(_("СМЭВ 3: statuses sent: {statuses}").format(statuses=statuses))

@@ -41,6 +41,7 @@ from medmost.store.records import links
 from medmost.terminal.formatting import format_counts
 from medmost.terminal.output import lang, localized, print_error, print_localized
 from medmost.terminal.progress import show_progress
+from medmost.translation import gettext as _
 from medmost_demo import channels, welcome
 from medmost_demo.fhir_clinic import fhir_server, fill
 from medmost_demo.fhir_data import FhirData
@@ -90,9 +91,12 @@ def main(args: Sequence[str] | None = None) -> None:
     if options.fhir_data is not None:
         options.emias, options.people = "fhir-r4", 10  # the smallest world of the simulator
     if options.channels and options.emias is not None:
-        ru = "Для --channels нужен эмулятор ЕМИАС, поэтому параметр несовместим с сервером FHIR"
-        en = "--channels needs the simulated EMIAS, so it cannot be used with a FHIR server"
-        print_error(Fatal("MM-CLI-USAGE", ru, en))
+        print_error(
+            Fatal(
+                "MM-CLI-USAGE",
+                _("--channels needs the simulated EMIAS, so it cannot be used with a FHIR server"),
+            )
+        )
         sys.exit(2)
     configure(json=False, level=logging.WARNING)
     try:
@@ -121,10 +125,10 @@ def ports() -> tuple[int, int, int]:
     ):
         raise Fatal(
             "MM-CLI-PORTS",
-            "DEMO_PORTS — три разных порта от 1 до 65535 через запятую (веб-консоль, Госуслуги, ЕМИАС), "
-            f"а не «{text}»",
-            "DEMO_PORTS takes three different ports from 1 to 65535 (console, Gosuslugi, EMIAS), "
-            f"not {text!r}",
+            _(
+                "DEMO_PORTS takes three different ports from 1 to 65535 (console, Gosuslugi, EMIAS), not "
+                "{text!r}"
+            ).format(text=text),
         )
     console, gosuslugi, emias = numbers
     return console, gosuslugi, emias
@@ -220,10 +224,10 @@ def _check_made_by_demo(folder: Path) -> None:
         return
     raise Fatal(
         "MM-DEMO-FOLDER",
-        f"В каталоге {folder} есть посторонние файлы, а демонстрация очищает свой каталог при запуске. "
-        "Укажите другой: --folder .demo-2",
-        f"{folder} contains unrelated files, and the demo empties its directory at startup. "
-        "Choose another: --folder .demo-2",
+        _(
+            "{directory} contains unrelated files, and the demo empties its directory at startup. "
+            "Choose another: --folder .demo-2"
+        ).format(directory=folder),
     )
 
 
@@ -234,9 +238,10 @@ def _claim(descriptor: int, folder: Path) -> None:
         example = "DEMO_PORTS=8810,8811,8812 medmost demo --folder .demo-2"
         raise Fatal(
             "MM-STATE-BUSY",
-            f"В каталоге {folder} уже запущена демонстрация. Второй нужны свои каталог и порты: {example}",
-            f"a demo is already running in {folder}. A second one needs its own directory and "
-            f"ports: {example}",
+            _(
+                "a demo is already running in {directory}. A second one needs its own directory and ports: "
+                "{example}"
+            ).format(directory=folder, example=example),
         ) from None
 
 
@@ -250,16 +255,17 @@ def check_free(*numbers: int) -> None:
             except PermissionError as error:
                 raise Fatal(
                     "MM-DEMO-STAND",
-                    f"Порт {number} может занять только root; другие порты: DEMO_PORTS=8810,8811,8812",
-                    f"only root can use port {number}; choose others: DEMO_PORTS=8810,8811,8812",
+                    _("only root can use port {number}; choose others: DEMO_PORTS=8810,8811,8812").format(
+                        number=number
+                    ),
                 ) from error
             except OSError as error:
                 raise Fatal(
                     "MM-DEMO-STAND",
-                    f"Порт {number} занят, возможно, другой демонстрацией; другие порты: "
-                    "DEMO_PORTS=8810,8811,8812",
-                    f"port {number} is taken, perhaps by another demo; choose others: "
-                    "DEMO_PORTS=8810,8811,8812",
+                    _(
+                        "port {number} is taken, perhaps by another demo; choose others: "
+                        "DEMO_PORTS=8810,8811,8812"
+                    ).format(number=number),
                 ) from error
 
 
@@ -319,14 +325,8 @@ async def _wait_until_healthy(url: str, process: asyncio.subprocess.Process) -> 
             except aiohttp.ClientError:
                 await asyncio.sleep(0.05)
     if process.returncode is not None:
-        raise Fatal(
-            "MM-DEMO-STAND",
-            "Тестовый стенд не запустился; причина указана выше",
-            "the simulator did not start; see the error above",
-        )
-    raise Fatal(
-        "MM-DEMO-STAND", "Тестовый стенд не запустился вовремя", "the simulator did not start in time"
-    )
+        raise Fatal("MM-DEMO-STAND", _("the simulator did not start; see the error above"))
+    raise Fatal("MM-DEMO-STAND", _("the simulator did not start in time"))
 
 
 async def read_people(portal_url: str) -> list[dict[str, Any]]:
@@ -370,21 +370,20 @@ async def run_once(app: App, people: list[dict[str, Any]], started_at: float) ->
     assert isinstance(migrated, Migrated)
     status = migrated.status
     share = len(linked.linked) * 100 // max(len(people), 1)
-    print_localized(
-        f"Пациентов {len(people)}, подключено {share} %", f"{len(people)} patients, {share} % linked"
-    )
+    print_localized(_("{count} patients, {share} % linked").format(count=len(people), share=share))
     others = {
         state: _total(status, state) for state in ("conflict", "invalid", "foreign", "no_consent", "refused")
     }
-    rest = format_counts(others, PAIR_STATE_LABELS) or localized("нет", "none")
+    rest = format_counts(others, PAIR_STATE_LABELS) or localized(_("none"))
     print_localized(
-        f"Записей {_total(status, 'pairs')}, совпадают {_total(status, 'level')}; остальные: {rest}",
-        f"{_total(status, 'pairs')} records, {_total(status, 'level')} in sync; the others: {rest}",
+        _("{status_total} records, {other_status_total} in sync; the others: {rest}").format(
+            status_total=_total(status, "pairs"), other_status_total=_total(status, "level"), rest=rest
+        )
     )
-    print_localized("Сверка:", "Audit:")
+    print_localized(_("Audit:"))
     print_audit(msgspec.to_builtins(audit))
     seconds = time.monotonic() - started_at
-    print_localized(f"Готово за {seconds:.1f} с", f"Done in {seconds:.1f} s")
+    print_localized(_("Done in {seconds:.1f} s").format(seconds=seconds))
     is_stuck = (
         any(msgspec.structs.astuple(status.deliveries))
         or _total(status, "behind")
@@ -428,7 +427,7 @@ async def _print_welcome(app: App, visit: Visit, options: argparse.Namespace) ->
     if options.emias:
         emias_line = f"FHIR: {app.config.systems.emias.base_url}"
     else:
-        title = localized("Регистратура ЕМИАС", "EMIAS registry")
+        title = localized(_("EMIAS registry"))
         emias_line = f"{title}, {visit.emias_url}/registry:\n  registrar / Demo-1"
     logins = welcome.write_logins(options.folder, visit.portal_url, emias_line, visit.others)
     welcome.print_welcome(app.config.console.url, suggestions, logins, options.command)

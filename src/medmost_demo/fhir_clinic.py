@@ -23,6 +23,8 @@ from medmost import systems
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Doc, Fields, Side
 from medmost.mapping.load import load_mappings
+from medmost.translation import english_only
+from medmost.translation import gettext as _
 
 FHIR_KINDS = Path(systems.__file__).parent / "fhir-r4" / "kinds"
 SNILS = "https://fhir.ru/ig/core/systems/snils"
@@ -52,8 +54,9 @@ async def clinic_records(people: int, seed: int) -> dict[str, list[tuple[str, Do
     if world.returncode:
         raise Fatal(
             "MM-DEMO-STAND",
-            "Тестовый стенд не сгенерировал данные",
-            f"the simulator generated no data: {stderr.decode(errors='replace')}",
+            _("the simulator generated no data{detail}").format(
+                detail=english_only(f": {stderr.decode(errors='replace')}")
+            ),
         )
     rows = [orjson.loads(line) for line in lines.splitlines()]
     records: dict[str, list[tuple[str, Doc]]] = {}
@@ -160,8 +163,7 @@ async def fhir_server(folder: Path, url: str | None, name: str = "hapi") -> Asyn
     if not SERVICES.is_file():
         raise Fatal(
             "MM-DEMO-STAND",
-            "HAPI FHIR запускается только из исходного кода. Укажите адрес сервера FHIR в --emias-url",
-            "HAPI FHIR can be started only from the source tree. Specify a FHIR server with --emias-url",
+            _("HAPI FHIR can be started only from the source tree. Specify a FHIR server with --emias-url"),
         )
     command = [sys.executable, str(SERVICES), "--folder", str(folder / "services")]
     try:
@@ -169,11 +171,7 @@ async def fhir_server(folder: Path, url: str | None, name: str = "hapi") -> Asyn
         line, stderr = await started.communicate()
         if started.returncode:
             reason = stderr.decode(errors="replace").strip()
-            raise Fatal(
-                "MM-DEMO-STAND",
-                f"Сервер FHIR не запустился: {reason}",
-                f"the FHIR server did not start: {reason}",
-            )
+            raise Fatal("MM-DEMO-STAND", _("the FHIR server did not start: {reason}").format(reason=reason))
         yield line.decode().strip().partition("=")[2]
     finally:
         await (await asyncio.create_subprocess_exec(*command, "stop")).wait()
@@ -209,6 +207,7 @@ async def put_all(session: aiohttp.ClientSession, url: str, resources: list[Doc]
         reason = orjson.dumps(rejected[:1] or outcome).decode()[:500]
         raise Fatal(
             "MM-DEMO-STAND",
-            f"Сервер FHIR не принял записи ({response.status}): {reason}",
-            f"the FHIR server refused the records ({response.status}): {reason}",
+            _("the FHIR server refused the records ({status}): {reason}").format(
+                status=response.status, reason=reason
+            ),
         )

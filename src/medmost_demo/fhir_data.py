@@ -27,6 +27,8 @@ from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.load import shipped
 from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.terminal.progress import show_progress
+from medmost.translation import Message
+from medmost.translation import gettext as _
 from medmost_demo.fhir_clinic import put_all
 from medmost_demo.fhir_files import Dataset, add_fictional_identifiers, batches, read_directory
 
@@ -47,13 +49,14 @@ class FhirData:
     def __init__(self, directory: Path) -> None:
         """Read the directory and name the rejected files. Raise `Fatal` if it contains no usable resource."""
         dataset = read_directory(directory) if directory.is_dir() else Dataset()
-        for name, (ru, en) in dataset.rejected.items():
-            print_localized(f"Файл {name} отклонён: {ru}", f"Rejected {name}: {en}")
+        for name, message in dataset.rejected.items():
+            print_localized(_("Rejected {name}: {reason}").format(name=name, reason=message))
         if not dataset.resources:
             raise Fatal(
                 "MM-DEMO-FOLDER",
-                f"В {directory} нет данных FHIR: --fhir-data принимает каталог с файлами Bundle или NDJSON",
-                f"{directory} has no FHIR data: --fhir-data takes a directory of Bundle or NDJSON files",
+                _(
+                    "{directory} has no FHIR data: --fhir-data takes a directory of Bundle or NDJSON files"
+                ).format(directory=directory),
             )
         self._resources = dataset.resources
         self._policies = add_fictional_identifiers(dataset.resources)
@@ -71,7 +74,7 @@ class FhirData:
                     for resource in batch:
                         await self._put(session, url, resource)
         count -= len(self._not_loaded)
-        print_localized(f"Загружено ресурсов FHIR: {count}", f"Loaded {count} FHIR resources")
+        print_localized(_("Loaded {count} FHIR resources").format(count=count))
 
     async def _put(self, session: aiohttp.ClientSession, url: str, resource: Doc) -> None:
         key, headers = (
@@ -83,12 +86,11 @@ class FhirData:
                 if not response.ok:
                     self._not_loaded.add(key)
                     reason = " ".join((await response.text()).split())[:300]
-                    print_localized(
-                        f"Сервер не принял {key}: {reason}", f"The server rejected {key}: {reason}"
-                    )
+                    print_localized(_("The server rejected {key}: {reason}").format(key=key, reason=reason))
         except aiohttp.ClientError as error:
-            ru, en = f"Сервер FHIR недоступен: {error}", f"the FHIR server is unreachable: {error}"
-            raise Fatal("MM-DEMO-STAND", ru, en) from None
+            raise Fatal(
+                "MM-DEMO-STAND", _("the FHIR server is unreachable: {error}").format(error=error)
+            ) from None
 
     async def synchronize(self, app: App) -> int:
         """Link every patient, synchronize, and print the outcome. Return the exit code."""
@@ -121,7 +123,7 @@ class FhirData:
             tallies[kind] = tally
             for key in (key for key in self._resources if key.startswith(f"{type_}/")):
                 if key in self._not_loaded:
-                    tally.held[localized("не принят сервером FHIR", "rejected by the FHIR server")] += 1
+                    tally.held[localized(_("rejected by the FHIR server"))] += 1
                 elif key not in rows:  # withdrawn, not done, merged or expired
                     tally.not_applicable += 1
                 elif rows[key].state == PairState.LEVEL:
@@ -142,27 +144,23 @@ def _reason(row: PairRow) -> str:
         )
         return "; ".join(dict.fromkeys(reasons))
     if pair.refused:
-        return localized("отказ Госуслуг: ", "rejected by Gosuslugi: ") + pair.refused.partition(": ")[2]
+        return localized(_("rejected by Gosuslugi: ")) + pair.refused.partition(": ")[2]
     if row.state == PairState.NO_CONSENT:
-        return localized("нет пациента с подключённым полисом", "no patient with a linked policy")
+        return localized(_("no patient with a linked policy"))
     if row.state == PairState.BEHIND:
-        return localized(
-            "ждёт пациента, организацию или расписание", "waiting for its patient, clinic or schedule"
-        )
+        return localized(_("waiting for its patient, clinic or schedule"))
     return str(pair.hold or row.state)
 
 
 def _print(app: App, tallies: dict[str, Tally]) -> None:
-    headings = localized(
-        "Тип данных|Синхронизировано|Задержано|Не применимо", "Data type|Synchronized|Held|Not applicable"
-    )
+    headings = localized(_("Data type|Synchronized|Held|Not applicable"))
     table = Table(*headings.split("|"), box=None)
     for kind, tally in tallies.items():
         table.add_row(kind, *map(str, (tally.synchronized, tally.held.total(), tally.not_applicable)))
     out.print(table)
     for kind, tally in tallies.items():
         if tally.held:
-            title = app.context.kind(kind)
-            print_localized(f"Задержано, {kind} ({title.title_ru}):", f"Held, {kind}:")
+            name = Message(f"{kind} ({app.context.kind(kind).title_ru})", kind)  # the name is an English word
+            print_localized(_("Held, {kind}:").format(kind=name))
         for reason, count in tally.held.most_common():
             out.print(f"{count:6}  {reason}", markup=False, soft_wrap=True)

@@ -16,6 +16,8 @@ from medmost.domain.record import Doc
 from medmost.mapping.checks.kind import RESOURCES
 from medmost.systems.fhir.datatypes import descendants
 from medmost.systems.fhir.identifiers import CLINICS, FRMO_ROOT, OMS, POLICY_TYPES, SNILS, belongs_to
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 SYNCHRONIZED = (
     "Organization",
@@ -34,13 +36,13 @@ _VALID_ID = re.compile(r"(?!\d+$)[A-Za-z0-9.-]{1,64}")  # HAPI FHIR reserves num
 
 
 class NotFhirError(ValueError):
-    """The arguments are the reason in Russian and in English."""
+    """The argument is a `Message` with the reason."""
 
 
 @dataclass
 class Dataset:
     resources: dict[str, Doc] = field(default_factory=dict)  # by "Type/id"
-    rejected: dict[str, tuple[str, str]] = field(default_factory=dict)  # file name -> the reason
+    rejected: dict[str, Message] = field(default_factory=dict)  # file name -> the reason
 
 
 def read_directory(directory: Path) -> Dataset:
@@ -54,7 +56,7 @@ def read_directory(directory: Path) -> Dataset:
         try:
             entries = [entry for value in _json_values(path) for entry in _entries(value, "")]
         except NotFhirError as error:
-            dataset.rejected[str(name)] = error.args
+            dataset.rejected[str(name)] = error.args[0]
             continue
         urls: dict[str, str] = {}
         for url, resource in entries:
@@ -98,7 +100,7 @@ def batches(resources: dict[str, Doc]) -> Iterator[list[Doc]]:
     def visit(key: str) -> None:
         if key in resources and key not in visited:
             visited.add(key)
-            for _, member in descendants(resources[key]):
+            for __, member in descendants(resources[key]):
                 visit(str(member.get("reference")))
             batch.append(resources[key])
 
@@ -118,11 +120,9 @@ def _json_values(path: Path) -> list[Any]:
         data = path.read_bytes()
         text = data.decode(json.detect_encoding(data))
     except OSError as error:
-        raise NotFhirError(
-            f"файл не читается ({error.strerror})", f"cannot be read ({error.strerror})"
-        ) from None
+        raise NotFhirError(_("cannot be read ({reason})").format(reason=error.strerror)) from None
     except UnicodeDecodeError:
-        raise NotFhirError("это не текст в UTF-8", "not UTF-8 text") from None
+        raise NotFhirError(_("not UTF-8 text")) from None
     try:
         return [json.loads(text)]
     except (ValueError, RecursionError) as error:
@@ -133,9 +133,9 @@ def _json_values(path: Path) -> list[Any]:
             values += [json.loads(line)] if line.strip() else []
         except (ValueError, RecursionError):
             at = number if values else first_error
-            raise NotFhirError(f"это не JSON (строка {at})", f"not JSON (line {at})") from None
+            raise NotFhirError(_("not JSON (line {at})").format(at=at)) from None
     if not values:
-        raise NotFhirError("файл пуст", "the file is empty")
+        raise NotFhirError(_("the file is empty"))
     return values
 
 
@@ -143,13 +143,13 @@ def _entries(value: Any, url: str) -> Iterator[tuple[str, Doc]]:
     """Yield each resource with its `fullUrl`, from nested bundles too."""
     type_ = value.get("resourceType") if isinstance(value, dict) else None
     if not isinstance(type_, str) or type_ not in RESOURCES:
-        raise NotFhirError("в JSON нет resourceType из FHIR R4", "the JSON has no FHIR R4 resourceType")
+        raise NotFhirError(_("the JSON has no FHIR R4 resourceType"))
     if type_ != "Bundle":
         yield url, value
         return
     entries = value.get("entry") or []
     if not isinstance(entries, list) or not all(isinstance(entry, dict) for entry in entries):
-        raise NotFhirError("Bundle.entry — не список объектов", "Bundle.entry is not a list of objects")
+        raise NotFhirError(_("Bundle.entry is not a list of objects"))
     for entry in entries:
         if "resource" in entry:
             yield from _entries(entry["resource"], str(entry.get("fullUrl", "")))
@@ -159,7 +159,7 @@ def _rewrite_references(
     resource: Doc, urls: dict[str, str], aliases: dict[str, str], loaded: dict[str, Doc]
 ) -> None:
     """Rewrite references as a server does. Servers reject dangling ones, so those become text."""
-    for _, member in descendants(resource):
+    for __, member in descendants(resource):
         reference = member.get("reference")
         if not isinstance(reference, str) or reference.startswith("#"):
             continue

@@ -9,6 +9,7 @@ from typing import Final
 import aiohttp
 
 from medmost.terminal.output import localized, out, print_localized, print_wrapped
+from medmost.translation import gettext as _
 from medmost_demo.channel_activity import Body, export
 
 PASSWORD: Final = "Demo-pult-1"  # noqa: S105  # printed by the demo
@@ -56,33 +57,26 @@ def credentials(citizen: Body) -> str:
 
 def link_suggestion(portal_url: str, citizen: Body) -> str:
     return localized(
-        f"Подключите полис. Войдите на {portal_url}/cabinet как {credentials(citizen)}: раздел "
-        "«Моё здоровье» пуст. Нажмите «Подключить ЕМИАС», и в нём появятся записи из ЕМИАС.",
-        f"Link a policy. Sign in at {portal_url}/cabinet as {credentials(citizen)}: «Моё здоровье» "
-        "(My health) is empty. Select «Подключить ЕМИАС» (Link EMIAS), and the EMIAS records appear there.",
+        _(
+            "Link a policy. Sign in at {portal_url}/cabinet as {credentials}: «Моё здоровье» (My health) is "
+            "empty. Select «Подключить ЕМИАС» (Link EMIAS), and the EMIAS records appear there."
+        ).format(portal_url=portal_url, credentials=credentials(citizen))
     )
 
 
 def default_suggestions() -> list[str]:
     return [
-        localized(
-            "Запишитесь к врачу в «Моём здоровье». Обзор в веб-консоли покажет, как запись попадает в ЕМИАС.",
-            "Book a visit in «Моё здоровье». The console's overview shows it being sent to EMIAS.",
-        ),
-        localized(
-            "Разрешите конфликт. Откройте в веб-консоли «Конфликты» и выберите верное значение.",
-            "Resolve a conflict. Open Conflicts in the console and choose the correct value.",
-        ),
+        localized(_("Book a visit in «Моё здоровье». The console's overview shows it being sent to EMIAS.")),
+        localized(_("Resolve a conflict. Open Conflicts in the console and choose the correct value.")),
     ]
 
 
 def write_logins(folder: Path, portal_url: str, emias_line: str, linked: list[Body]) -> Path:
     """Write the accounts that the start screen omits to a file, and return its path."""
     lines = [
-        localized("Веб-консоль, по одному пользователю на роль:", "Web console, one user for each role:"),
+        localized(_("Web console, one user for each role:")),
         *(f"  {role} / {PASSWORD}" for role in ROLES),
-        localized("Граждане с подключённым полисом", "Citizens with a linked policy")
-        + f", {portal_url}/cabinet:",
+        localized(_("Citizens with a linked policy")) + f", {portal_url}/cabinet:",
         *(f"  {credentials(citizen)}" for citizen in list(filter(is_adult_user, linked))[:3]),
         emias_line,
     ]
@@ -94,15 +88,14 @@ def write_logins(folder: Path, portal_url: str, emias_line: str, linked: list[Bo
 def print_welcome(console_url: str, suggestions: list[str], logins: Path, command: str) -> None:
     """Print the start screen. `command` is the command that started the demo."""
     print_localized(
-        "Демонстрация запущена. Все данные вымышлены.",
-        "The demo is running. All data is fictional.",
+        _("The demo is running. All data is fictional."),
         style="bold",
     )
-    print_localized(f"\nВеб-консоль: {console_url}/", f"\nWeb console: {console_url}/")
-    print_localized(f"Вход:        operator / {PASSWORD}", f"Sign in:     operator / {PASSWORD}")
-    print_localized("\nЧто попробовать:", "\nThings to try:", style="bold")
+    print_localized(_("\nWeb console: {console_url}/").format(console_url=console_url))
+    print_localized(_("Sign in:     operator / {password}").format(password=PASSWORD))
+    print_localized(_("\nThings to try:"), style="bold")
     for number, suggestion in enumerate(suggestions, 1):
         print_wrapped(f"  {number}. ", suggestion)
-    print_localized(f"\nДругие учётные записи: {logins}", f"\nOther accounts: {logins}")
-    out.print(localized(f"In English: MEDMOST_LANG=en {command}", f"По-русски: MEDMOST_LANG=ru {command}"))
-    print_localized("Остановить: Ctrl-C", "To stop: Ctrl-C")
+    print_localized(_("\nOther accounts: {logins}").format(logins=logins))
+    out.print(localized(_("По-русски: MEDMOST_LANG=ru {command}").format(command=command)))
+    print_localized(_("To stop: Ctrl-C"))

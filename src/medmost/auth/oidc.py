@@ -25,6 +25,8 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.systems.http.aiohttp_transport import connection_options
 from medmost.systems.http.network_errors import ConnectionProblem, diagnose_connection
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.console")
 ALGORITHMS: Final = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"]
@@ -194,8 +196,7 @@ class Provider:
                 log.warning("ID token validation failed", why=type(error).__name__)
         raise _refused(
             "MM-OPENID-TOKEN",
-            "ответу поставщика входа нельзя верить: войдите ещё раз или обратитесь к администратору",
-            "the provider's response could not be validated: sign in again or contact an administrator",
+            _("the provider's response could not be validated: sign in again or contact an administrator"),
         )
 
     async def _get_metadata(self, *, fresh: bool = False) -> dict[str, Any]:
@@ -314,32 +315,31 @@ def parse_signing_keys(keys: Any) -> KeySet:
     return KeySet(readable)
 
 
-def _refused(code: str, ru: str, en: str) -> Refused:
-    return Refused(code, ru, en)
+def _refused(code: str, message: Message) -> Refused:
+    return Refused(code, message)
 
 
 def _expired() -> Refused:
     return _refused(
-        "MM-OPENID-SESSION",
-        "вход начат в другом окне или слишком давно: начните снова",
-        "the sign-in was started in another window or has expired: start again",
+        "MM-OPENID-SESSION", _("the sign-in was started in another window or has expired: start again")
     )
 
 
 def _unavailable(reason: str, cause: ConnectionProblem | None = None) -> Transient:
     """Return the error for a provider failure. `cause` is the network problem, if known."""
-    ru = f"провайдер OpenID недоступен ({reason})" if cause is None else f"провайдер OpenID: {cause.ru}"
-    en = (
-        f"the OpenID provider is unavailable ({reason})"
+    message = (
+        _("the OpenID provider is unavailable ({reason})").format(reason=reason)
         if cause is None
-        else f"the OpenID provider: {cause.en}"
+        else _("the OpenID provider: {cause}").format(cause=cause)
     )
-    return Transient("MM-OPENID-DOWN", ru, en)
+    return Transient("MM-OPENID-DOWN", message)
 
 
 def _client_rejected() -> Transient:
     return Transient(
         "MM-OPENID-DOWN",
-        "провайдер OpenID отклонил учётные данные medmost: проверьте openid.client_id и openid.client_secret",
-        "the OpenID provider rejected medmost's credentials: check openid.client_id and openid.client_secret",
+        _(
+            "the OpenID provider rejected medmost's credentials: check openid.client_id and "
+            "openid.client_secret"
+        ),
     )

@@ -10,6 +10,7 @@ from cryptography.exceptions import InvalidKey
 from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 
 from medmost.domain.errors import Fatal
+from medmost.translation import gettext as _
 
 MIN_LENGTH: Final = 10
 MOST: Final = 200  # longer passwords only waste CPU time
@@ -50,15 +51,12 @@ async def check_strength(password: str, *user_inputs: str) -> str:
     if not MIN_LENGTH <= len(password) <= MOST:
         raise Fatal(
             "MM-USER-PASSWORD",
-            f"Пароль — от {MIN_LENGTH} до {MOST} знаков",
-            f"a password must have {MIN_LENGTH} to {MOST} characters",
+            _("a password must have {min_length} to {most} characters").format(
+                min_length=MIN_LENGTH, most=MOST
+            ),
         )
     if await asyncio.to_thread(_is_guessable, password, user_inputs):
-        raise Fatal(
-            "MM-USER-PASSWORD",
-            "Такой пароль легко угадать: возьмите несколько слов, не связанных друг с другом",
-            "this password is easy to guess: use several unrelated words",
-        )
+        raise Fatal("MM-USER-PASSWORD", _("this password is easy to guess: use several unrelated words"))
     return password
 
 

@@ -26,6 +26,7 @@ from medmost.logging import mask_user_text
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.console")
 IDLE_TIMEOUT_SECONDS: Final = 30 * 60.0
@@ -117,10 +118,10 @@ class Auth:
         if provider_user.role in self._second_factor_roles and not provider_user.has_code:
             raise Refused(
                 "MM-OPENID-FACTOR",
-                "ваша роль требует второго фактора, а поставщик входа его не спросил: "
-                "обратитесь к администратору",
-                "your role requires a second factor, but the provider did not verify one: "
-                "contact an administrator",
+                _(
+                    "your role requires a second factor, but the provider did not verify one: "
+                    "contact an administrator"
+                ),
             )
         name, now = (
             await self._database.write(lambda tx: self._sync_provider_account(tx, provider_user)),
@@ -129,8 +130,7 @@ class Auth:
         if name is None:
             raise Refused(
                 "MM-OPENID-ROLE",
-                "вас узнали, но роли в этой веб-консоли у вас нет: обратитесь к администратору",
-                "you are authenticated but have no role in this console: contact an administrator",
+                _("you are authenticated but have no role in this console: contact an administrator"),
             )
         return await self._create_session(name, now, by="openid")
 
@@ -295,9 +295,10 @@ class Auth:
         if enrollment is None:
             raise Fatal(
                 "MM-USER-CODE",
-                "Код не подошёл: введите ключ в приложение снова и сверьте часы телефона",
-                "the code is invalid: enter the key in the authenticator app again "
-                "and check the phone's clock",
+                _(
+                    "the code is invalid: enter the key in the authenticator app again and check the "
+                    "phone's clock"
+                ),
             )
         factor, recovery_codes = enrollment
         current = await self.get_second_factor(user)
@@ -317,11 +318,7 @@ class Auth:
         current, recovery_codes = await self.get_second_factor(user), list[str]()
         passkey = self.passkeys.new(response, name)
         if passkey is None:
-            raise Fatal(
-                "MM-USER-PASSKEY",
-                "Ключ доступа не добавлен: попробуйте ещё раз",
-                "the passkey was not added: try again",
-            )
+            raise Fatal("MM-USER-PASSKEY", _("the passkey was not added: try again"))
         factor = msgspec.structs.replace(current, passkeys=(*current.passkeys, passkey))
         if current == SecondFactor():
             factor, recovery_codes = second_factor.with_recovery_codes(factor)
@@ -390,8 +387,7 @@ class Auth:
             return
         raise Fatal(
             "MM-WEB-READING",
-            "За час открыто необычно много записей: назовите причину на странице /own/reading",
-            "an unusual number of records was opened in the last hour: give a reason at /own/reading",
+            _("an unusual number of records was opened in the last hour: give a reason at /own/reading"),
         )
 
     async def record_view_reason(self, user: SignedInUser, reason: str) -> None:

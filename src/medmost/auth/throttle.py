@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from medmost.domain.errors import Fatal
+from medmost.translation import gettext as _
 
 MAX_FAILURES_PER_ADDRESS: Final = 5
 """Number of failed attempts for one name from one address after which that address is locked out."""
@@ -87,6 +88,5 @@ class AttemptThrottle:
 def _locked() -> Fatal:
     return Fatal(
         "MM-USER-LOCKED",
-        "Слишком много неверных попыток отсюда: подождите четверть часа или войдите с другого места",
-        "too many failed attempts from this address: wait 15 minutes or sign in from another location",
+        _("too many failed attempts from this address: wait 15 minutes or sign in from another location"),
     )

@@ -9,6 +9,7 @@ import typer
 
 from medmost.domain.errors import Fatal
 from medmost.terminal.output import print_error
+from medmost.translation import gettext as _
 
 
 def demo(
@@ -41,9 +42,14 @@ def demo(
     try:
         from medmost.cli.demo import main
     except ModuleNotFoundError as error:
-        ru = f"В этой установке нет демонстрации (не найден модуль {error.name}). Установите полный пакет"
-        en = f"this installation has no demo (module {error.name} not found). Install the full package"
-        print_error(Fatal("MM-DEMO-STAND", ru, en))
+        print_error(
+            Fatal(
+                "MM-DEMO-STAND",
+                _(
+                    "this installation has no demo (module {error} not found). Install the full package"
+                ).format(error=error.name),
+            )
+        )
         raise typer.Exit(2) from error
     values = {
         "people": people,

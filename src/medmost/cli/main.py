@@ -39,6 +39,7 @@ from medmost.terminal.execute import act, ask, finish
 from medmost.terminal.options import AlwaysJson, Config, Json, Kind
 from medmost.terminal.output import as_json, out, print_error, print_localized
 from medmost.terminal.progress import show_progress
+from medmost.translation import gettext as _
 
 app = typer.Typer(
     cls=Commands,
@@ -173,8 +174,9 @@ def init(
     if json:
         finish((0, {"folder": str(folder.resolve())}), json)
     print_localized(
-        f"Готово: {folder.resolve()}. Следующий шаг — регистрация: medmost access",
-        f"Done: {folder.resolve()}. Next, medmost access guides you through registration",
+        _("Done: {resolve}. Next, medmost access guides you through registration").format(
+            resolve=folder.resolve()
+        )
     )
 
 

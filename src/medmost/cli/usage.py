@@ -19,6 +19,8 @@ from medmost.files.access import to_file_error
 from medmost.terminal.encoding import configure_output_encoding
 from medmost.terminal.execute import exit_for_error
 from medmost.terminal.output import print_error
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 COMPLETE_VARIABLE = "_MEDMOST_COMPLETE"
 """The environment variable that the completion script sets when it calls medmost."""
@@ -75,8 +77,7 @@ def run_commands(app: typer.Typer) -> int:
         if name := line.repeated_option:
             raise Fatal(
                 "MM-CLI-USAGE",
-                f"Параметр {name} принимает одно значение: выполните команду для каждого значения отдельно",
-                f"{name} takes a single value: run the command once for each value",
+                _("{name} takes a single value: run the command once for each value").format(name=name),
             )
         code = command(prog_name="medmost", standalone_mode=False)
     except Fatal as error:
@@ -105,29 +106,33 @@ def usage_error(error: TyperException) -> Fatal:
     help_command = f"{context.command_path if context is not None else 'medmost'} --help"
     if error.message.startswith("No such command") and context is not None:
         typo = error.message.split("'")[1]
-        ru, en = f"Нет такой команды: {typo}", f"No such command '{typo}'"
+        problem = _("No such command '{typo}'").format(typo=typo)
         names = [*context.command.commands, *aliases_in(context.command_path.split()[1:])]
         suggestions = get_close_matches(typo, names, n=1)
     elif type(error).__name__ == "NoSuchOption":
         typo = getattr(error, "option_name", "")
-        ru, en = f"Нет такого параметра: {typo}", error.message
+        problem = Message(_("No such option: {typo}").format(typo=typo).ru, error.message)
         suggestions = get_close_matches(typo, getattr(error, "possibilities", None) or (), n=1, cutoff=0.7)
     else:
-        ru, en, suggestions = _russian_message(error), error.format_message().rstrip("."), []
+        problem, suggestions = Message(_summary(error).ru, error.format_message().rstrip(".")), []
     if suggestions:
-        ru, en = f"{ru}. Возможно, вы имели в виду {suggestions[0]}?", f"{en}. Did you mean {suggestions[0]}?"
+        problem = _("{reason}. Did you mean {suggestion}?").format(reason=problem, suggestion=suggestions[0])
     else:
-        ru, en = f"{ru}.", f"{en}."
-    return Fatal("MM-CLI-USAGE", f"{ru} Справка: {help_command}", f"{en} Run {help_command} for usage")
+        problem = verbatim("{reason}.").format(reason=problem)
+    return Fatal(
+        "MM-CLI-USAGE",
+        _("{reason} Run {help_command} for usage").format(reason=problem, help_command=help_command),
+    )
 
 
-def _russian_message(error: TyperException) -> str:
+def _summary(error: TyperException) -> Message:
+    """Return a translatable summary of an error. Typer's own, more detailed text exists only in English."""
     parameter = getattr(error, "param", None)
     hint = "" if parameter is None else parameter.get_error_hint()
     if type(error).__name__ == "MissingParameter":
-        return f"Не хватает {hint}"
+        return _("Missing {parameter}").format(parameter=hint)
     if parameter is not None:
-        return f"Недопустимое значение {hint}"
+        return _("Invalid value for {parameter}").format(parameter=hint)
     if error.message.startswith("Missing command"):
-        return "Не указана команда"
-    return f"Команда составлена неверно ({error.message.rstrip('.')})"
+        return _("Missing command")
+    return _("Invalid command ({reason})").format(reason=error.message.rstrip("."))

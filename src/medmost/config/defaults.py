@@ -14,6 +14,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.files.access import make_directory, reason, write_new
 from medmost.systems.adapter.definition.load import find_system
+from medmost.translation import gettext as _
 
 CONSENT_TEMPLATE: Final = Path(__file__).with_name("consent.yaml")
 """The built-in text of the citizen's consent. A file of the same name in `templates/` overrides it."""
@@ -142,8 +143,9 @@ def write_defaults(folder: Path, emias: str = EMIAS) -> list[Path]:
         names = ", ".join(existing)
         raise Fatal(
             "MM-CFG-EXISTS",
-            f"в папке {folder} уже есть {names}: выберите другую папку или уберите эти файлы",
-            f"{folder} already contains {names}: choose another directory or remove these files",
+            _("{directory} already contains {names}: choose another directory or remove these files").format(
+                directory=folder, names=names
+            ),
         )
     try:
         make_directory(folder)
@@ -155,10 +157,9 @@ def write_defaults(folder: Path, emias: str = EMIAS) -> list[Path]:
             make_directory(consent.parent)
             write_new(consent, CONSENT_TEMPLATE.read_bytes(), 0o644)
     except OSError as error:
-        ru, en = reason(folder, error)
+        message = reason(folder, error)
         raise Fatal(
             "MM-CFG-FILE",
-            f"папку {folder} не удалось создать: {ru}",
-            f"cannot create the directory {folder}: {en}",
+            _("cannot create the directory {directory}: {reason}").format(directory=folder, reason=message),
         ) from error
     return [folder / name for name in files]

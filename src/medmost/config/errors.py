@@ -11,6 +11,8 @@ import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.files.access import invalid_character_hint, parse_toml, read_limited_text, reason
+from medmost.translation import Message, join, verbatim
+from medmost.translation import gettext as _
 
 Key = tuple[str | int, ...]
 """The path to a value, made up of table names, keys and list indexes."""
@@ -36,17 +38,22 @@ class ConfigErrors:
         self.unregistered = False
         """Whether any of the files that `medmost access` creates or prompts for are missing."""
 
-    def add(self, code: str, location: tuple[str, str], ru: str, en: str) -> None:
+    def add(self, code: str, location: Message, message: Message) -> None:
         """Add an error. `location` describes where it occurs, in Russian and in English."""
-        self.found.append(ConfigProblem(code, location[0], f"{location[0]}: {ru}", f"{location[1]}: {en}"))
+        self.found.append(
+            ConfigProblem(
+                code, location.ru, *verbatim("{location}: {reason}").format(location=location, reason=message)
+            )
+        )
 
     def raise_if_any(self) -> None:
         if self.found:
-            ru, en = [error.ru for error in self.found], [error.en for error in self.found]
+            message = join("\n", self.found)
             if self.unregistered:
-                ru[-1] += "; чего не хватает, по шагам спросит medmost access"
-                en[-1] += "; `medmost access` guides you through the missing settings"
-            raise Fatal(self.found[0].code, "\n".join(ru), "\n".join(en))
+                message = _("{errors}; `medmost access` guides you through the missing settings").format(
+                    errors=message
+                )
+            raise Fatal(self.found[0].code, message)
 
 
 class Source:
@@ -70,20 +77,22 @@ class Source:
             hint = invalid_character_hint(
                 "".join(text.splitlines()[int(position[1]) - 1 : int(position[1])]) if position else ""
             )
-            ru = f"это не TOML ({detail}); строки пишутся в кавычках, разделы — в [скобках]{hint[0]}"
-            en = f"not TOML ({detail}); put strings in quotes and sections in [brackets]{hint[1]}"
-            errors.add("MM-CFG-SYNTAX", (location, location), ru, en)
+            message = _("not TOML ({detail}); put strings in quotes and sections in [brackets]{hint}").format(
+                detail=detail, hint=hint
+            )
+            errors.add("MM-CFG-SYNTAX", verbatim(location), message)
         except UnicodeDecodeError:
-            ru, en = "файл должен быть в кодировке UTF-8", "the file must be encoded in UTF-8"
-            errors.add("MM-CFG-SYNTAX", (path.name, path.name), ru, en)
+            message = _("the file must be encoded in UTF-8")
+            errors.add("MM-CFG-SYNTAX", verbatim(path.name), message)
         except OSError as error:
-            ru, en = reason(path, error, ours=True)
+            message = reason(path, error, ours=True)
             if not path.parent.is_dir() or isinstance(error, FileNotFoundError):
-                ru = f"{ru}; новую папку создаёт medmost init, заполняет medmost access"
-                en = f"{en}; `medmost init` creates a new directory and `medmost access` fills it in"
-            errors.add("MM-CFG-FILE", (path.name, path.name), ru, en)
+                message = _(
+                    "{reason}; `medmost init` creates a new directory and `medmost access` fills it in"
+                ).format(reason=message)
+            errors.add("MM-CFG-FILE", verbatim(path.name), message)
 
-    def place(self, key: Key) -> tuple[str, str]:
+    def place(self, key: Key) -> Message:
         """Return the location of a key in both languages, such as ``medmost.toml:5: poll.max``.
 
         If the key is not in the file, use the line of its nearest parent.
@@ -94,7 +103,7 @@ class Source:
             None,
         )
         text = f"{self.path.name}{f':{line}' if line else ''}: {dotted(key)}"
-        return text, text
+        return verbatim(text)
 
 
 def dotted(key: Key) -> str:

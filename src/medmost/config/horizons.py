@@ -10,6 +10,7 @@ from medmost.domain.record import BOTH
 from medmost.mapping.checks.kind import TIME_CANONS
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.language import RowField
+from medmost.translation import gettext as _
 
 
 def horizons_of(days: Mapping[str, int], mappings: Mapping[str, KindMapping]) -> dict[str, Horizon]:
@@ -24,9 +25,9 @@ def horizons_of(days: Mapping[str, int], mappings: Mapping[str, KindMapping]) ->
         names = ", ".join(possible)
         raise Fatal(
             "MM-CFG-VALUE",
-            f"horizon.{kind}: глубину истории можно задать только для типов данных {names}. "
-            "Прошедшие слоты удаляются из базы всегда.",
-            f"horizon.{kind}: a history horizon can be set only for {names}. Past slots are always purged.",
+            _(
+                "horizon.{kind}: a history horizon can be set only for {names}. Past slots are always purged."
+            ).format(kind=kind, names=names),
         )
     return {
         kind: Horizon(number, possible[kind].fields, possible[kind].row_fields)

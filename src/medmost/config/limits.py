@@ -16,6 +16,8 @@ from medmost.config.settings import Brakes, Config
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.domain.values.maintenance_windows import Window, parse
+from medmost.translation import Message, english_only
+from medmost.translation import gettext as _
 
 MIN_POLL_SECONDS, MAX_POLL_SECONDS = 300, 900
 """Bounds of the polling interval in seconds. The files may exceed them, for example for the simulator."""
@@ -63,12 +65,14 @@ def validate_limits(config: Config, group: str, values: Mapping[str, Any]) -> ms
     """
     if group not in LIMIT_GROUPS:
         names = ", ".join(LIMIT_GROUPS)
-        raise _invalid_limit(f"есть: {names}", f"valid names: {names}")
+        raise _invalid_limit(_("valid names: {names}").format(names=names))
     try:
         limits = msgspec.convert(dict(values), LIMIT_GROUPS[group], strict=False)
     except msgspec.ValidationError as error:
         names = ", ".join(LIMIT_GROUPS[group].__struct_fields__)
-        raise _invalid_limit(f"нужны числа: {names}", f"{error}; expected: {names}") from error
+        raise _invalid_limit(
+            _("{detail}expected: {names}").format(detail=english_only(f"{error}; "), names=names)
+        ) from error
     if isinstance(limits, Poll):
         _check_poll(limits)
     elif isinstance(limits, Brakes):
@@ -82,8 +86,9 @@ def _check_poll(poll: Poll) -> None:
     if not MIN_POLL_SECONDS <= poll.min <= poll.max <= MAX_POLL_SECONDS:
         minimum, maximum = MIN_POLL_SECONDS // 60, MAX_POLL_SECONDS // 60
         raise _invalid_limit(
-            f"читать можно не чаще раза в {minimum} минут и не реже раза в {maximum}",
-            f"the polling interval must be {minimum} to {maximum} minutes",
+            _("the polling interval must be {minimum} to {maximum} minutes").format(
+                minimum=minimum, maximum=maximum
+            )
         )
 
 
@@ -91,13 +96,9 @@ def _check_brakes(brakes: Brakes) -> None:
     for name in brakes.__struct_fields__:
         maximum = 100 if name.endswith("percent") else MAX_RECORDS
         if not 0 <= getattr(brakes, name) <= maximum:
-            raise _invalid_limit(
-                f"brakes.{name} — от 0 до {maximum}", f"brakes.{name} must be 0 to {maximum}"
-            )
+            raise _invalid_limit(_("brakes.{name} must be 0 to {maximum}").format(name=name, maximum=maximum))
     if brakes.deletes_most < brakes.deletes_least:
-        raise _invalid_limit(
-            "верхний предел удалений меньше нижнего", "the upper limit for deletions is below the lower limit"
-        )
+        raise _invalid_limit(_("the upper limit for deletions is below the lower limit"))
 
 
 def _check_system(system: End, configured: int) -> None:
@@ -109,17 +110,19 @@ def _check_system(system: End, configured: int) -> None:
     minimum = min(MIN_REQUESTS_PER_MINUTE, configured)
     if not minimum <= system.per_minute <= configured:
         raise _invalid_limit(
-            f"вызовов в минуту — от {minimum} до {configured}: больше не позволяет per_minute в настройках",
-            f"the rate must be {minimum} to {configured} requests per minute, as limited by `per_minute`",
+            _(
+                "the rate must be {minimum} to {configured} requests per minute, as limited by `per_minute`"
+            ).format(minimum=minimum, configured=configured)
         )
     for window in system.maintenance:
         if parse(window) is None:
             raise _invalid_limit(
-                f"окно работ пишется так: {WINDOW_EXAMPLES}, по Москве",
-                f"expected a window like {WINDOW_EXAMPLES}, in Moscow time",
+                _("expected a window like {window_examples}, in Moscow time").format(
+                    window_examples=WINDOW_EXAMPLES
+                )
             )
     if len(system.maintenance) > MAX_WINDOWS:
-        raise _invalid_limit(f"окон работ — не больше {MAX_WINDOWS}", f"at most {MAX_WINDOWS} windows")
+        raise _invalid_limit(_("at most {max_windows} windows").format(max_windows=MAX_WINDOWS))
 
 
 def apply_overrides(config: Config, changes: Mapping[str, msgspec.Struct]) -> Config:
@@ -135,8 +138,8 @@ def apply_overrides(config: Config, changes: Mapping[str, msgspec.Struct]) -> Co
     return config
 
 
-def _invalid_limit(ru: str, en: str) -> Fatal:
-    return Fatal("MM-LIMIT-VALUE", f"Так задать нельзя: {ru}", f"invalid limit: {en}")
+def _invalid_limit(message: Message) -> Fatal:
+    return Fatal("MM-LIMIT-VALUE", _("invalid limit: {reason}").format(reason=message))
 
 
 def windows_of(config: Config) -> dict[Side, tuple[Window, ...]]:

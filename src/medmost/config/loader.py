@@ -17,6 +17,8 @@ from medmost.config.type_check import check, path_hook, report_unknown, type_at
 from medmost.config.validation import Rules
 from medmost.files.validation import unwrap_type
 from medmost.systems.settings import MAX_DEFAULT_OVERLAP_SECONDS, MIN_DEFAULT_OVERLAP_SECONDS
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 _VARIABLE = re.compile(r"MEDMOST_([A-Z0-9_]+?__[A-Z0-9_]+)")
 
@@ -78,13 +80,14 @@ class _RawConfig:
         self.values: dict[str, Any] = {**self.main.values, "systems": self.systems.values}
         self.variables: dict[Key, str] = {}
         if "systems" in self.main.values:
-            ru, en = "системы настраиваются в systems.toml", "systems are configured in systems.toml"
-            self.troubles.add("MM-CFG-UNKNOWN", self.main.place(("systems",)), ru, en)
+            self.troubles.add(
+                "MM-CFG-UNKNOWN", self.main.place(("systems",)), _("systems are configured in systems.toml")
+            )
 
-    def place(self, key: Key) -> tuple[str, str]:
+    def place(self, key: Key) -> Message:
         for depth in range(len(key), 0, -1):  # a variable that sets a list is the origin of all its items
             if name := self.variables.get(key[:depth]):
-                return f"переменная {name}", f"variable {name}"
+                return _("variable {name}").format(name=name)
         return (self.systems if key[0] == "systems" else self.main).place(key)
 
     def override(self) -> None:

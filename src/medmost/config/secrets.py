@@ -25,6 +25,8 @@ from medmost.config.type_check import Locator
 from medmost.domain.errors import Fatal
 from medmost.domain.values.contacts import CONTACT_METHODS
 from medmost.files.access import reason
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.crypto.master_key import MasterKey
@@ -117,27 +119,23 @@ class ReferenceResolver:
                     self._check_signing_key(resolved, key)
 
     def _read_text(self, value: str, key: Key) -> str | None:
-        scheme, _, name = value.partition(":")
+        scheme, __, name = value.partition(":")
         if scheme == "env" and name:
             text = self.environ.get(name, "")
             if not text.strip():
-                self._report(key, f"переменная окружения {name} не задана", f"the variable {name} is not set")
+                self._report(key, _("the variable {name} is not set").format(name=name))
                 return None
             return text.strip("\ufeff \t\r\n")
         if scheme == "file" and name:
             return self._read_file(self.folder / name, key)
         if scheme == "command" and name:
             return self._run_command(name, key)
-        ru = (
-            "секрет нельзя писать прямо в файл настроек: "
-            "положите его в отдельный файл с правами 0600 и укажите"
+        message = _(
+            "a secret must not be written in the settings file: store it in a separate file (mode 0600) and "
+            "specify"
         )
-        en = (
-            "a secret must not be written in the settings file: "
-            "store it in a separate file (mode 0600) and specify"
-        )
-        tail = '"file:secrets/…" или "env:ИМЯ"', '"file:secrets/…" or "env:NAME"'
-        self._report(key, f"{ru} {tail[0]}", f"{en} {tail[1]}")
+        tail = _('"file:secrets/…" or "env:NAME"')
+        self._report(key, verbatim("{reason} {tail}").format(reason=message, tail=tail))
         return None
 
     def _clean_secret(self, text: str, key: Key) -> str | None:
@@ -150,9 +148,9 @@ class ReferenceResolver:
             text = text[1:-1]
         has_extra_text = "\n" in text or _NAME_PREFIX.match(text) is not None
         if key[-1] in _ISSUED_CREDENTIALS and (has_extra_text or not text.isascii()):
-            ru = "это не один секрет: нужна одна строка из латинских букв, цифр и знаков, без пояснений"
-            en = "expected only the secret: one line of ASCII characters, without any other text"
-            self._report(key, ru, en)
+            self._report(
+                key, _("expected only the secret: one line of ASCII characters, without any other text")
+            )
             return None
         return text
 
@@ -162,7 +160,7 @@ class ReferenceResolver:
         try:
             resolve_master_key(self.folder, self.environ, reference)
         except Fatal as error:
-            self._report(key, error.ru, error.en)
+            self._report(key, Message.of(error))
 
     def _run_command(self, command: str, key: Key) -> str | None:
         """Run a command without a shell and return its output, or None if it fails."""
@@ -176,10 +174,10 @@ class ReferenceResolver:
             return str(process.stdout.decode()).strip()
         # do not report the output, which may contain the secret
         except subprocess.CalledProcessError as error:
-            ru, en = f"код {error.returncode}", f"code {error.returncode}"
+            detail = _("code {returncode}").format(returncode=error.returncode)
         except (OSError, ValueError, subprocess.SubprocessError) as error:
-            ru = en = type(error).__name__
-        self._report(key, f"команда не сработала ({ru})", f"the command failed ({en})")
+            detail = verbatim(type(error).__name__)
+        self._report(key, _("the command failed ({reason})").format(reason=detail))
         return None
 
     def _read_file(self, path: Path, key: Key) -> str | None:
@@ -187,21 +185,20 @@ class ReferenceResolver:
             if path.stat().st_mode & 0o007 and not self._is_in_container(path):
                 self._report(
                     key,
-                    f"файл {path} открыт всем на этой машине; выполните chmod 600",
-                    f"the file {path} is accessible to all users; run chmod 600 on it",
+                    _("the file {path} is accessible to all users; run chmod 600 on it").format(path=path),
                 )
                 return None
             body = path.read_bytes()
             is_utf16 = body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
             text = body.decode("utf-16" if is_utf16 else "utf-8-sig").strip()
         except UnicodeDecodeError:
-            self._report(key, f"{path}: файл не в UTF-8", f"{path} is not UTF-8")
+            self._report(key, _("{path} is not UTF-8").format(path=path))
             return None
         except OSError as error:
             self._report_unreadable(path, key, error)
             return None
         if not text:
-            self._report(key, f"файл {path} пуст", f"the file {path} is empty")
+            self._report(key, _("the file {path} is empty").format(path=path))
             return None
         return text
 
@@ -216,15 +213,11 @@ class ReferenceResolver:
         return by_podman or "KUBERNETES_SERVICE_HOST" in self.environ or _is_mounted_read_only(path)
 
     def _resolve_path(self, value: str, key: Key) -> str | None:
-        scheme, _, name = value.partition(":")
+        scheme, __, name = value.partition(":")
         if scheme == "env":
             name = self.environ.get(name, "")
         if scheme not in ("file", "env") or not name:
-            self._report(
-                key,
-                'здесь нужен путь к файлу в виде "file:secrets/…"',
-                'expected a path in the form "file:secrets/…"',
-            )
+            self._report(key, _('expected a path in the form "file:secrets/…"'))
             return None
         path = (self.folder / name).absolute()
         try:
@@ -242,8 +235,9 @@ class ReferenceResolver:
         if len(data) != KEY_BYTES:
             self._report(
                 key,
-                f"ключ шифрования — это {KEY_BYTES} случайных байта в base64; новый создаёт medmost init",
-                f"the key must be {KEY_BYTES} random bytes in base64; `medmost init` creates one",
+                _("the key must be {key_bytes} random bytes in base64; `medmost init` creates one").format(
+                    key_bytes=KEY_BYTES
+                ),
             )
         return data
 
@@ -253,18 +247,22 @@ class ReferenceResolver:
         try:
             LocalSigningKey(pem)
         except ValueError:
-            ru = "нужен закрытый ключ в PEM без пароля: openssl genpkey -algorithm ed25519 -out ФАЙЛ"
-            en = "expected a PEM private key without a password: openssl genpkey -algorithm ed25519 -out FILE"
-            self._report(key, ru, en)
+            self._report(
+                key,
+                _(
+                    "expected a PEM private key without a password: openssl genpkey -algorithm ed25519 -out "
+                    "FILE"
+                ),
+            )
 
     def _report_unreadable(self, path: Path, key: Key, error: OSError) -> None:
-        ru, en = reason(path, error, ours=True)
-        self._report(key, f"файл не читается: {ru}", f"the file cannot be read: {en}")
+        message = reason(path, error, ours=True)
+        self._report(key, _("the file cannot be read: {reason}").format(reason=message))
         if key[0] == "systems" and isinstance(error, FileNotFoundError):
             self.troubles.unregistered = True
 
-    def _report(self, key: Key, ru: str, en: str) -> None:
-        self.troubles.add("MM-CFG-SECRET", self.place(key), ru, en)
+    def _report(self, key: Key, message: Message) -> None:
+        self.troubles.add("MM-CFG-SECRET", self.place(key), message)
 
 
 def read_key(folder: Path, environ: Mapping[str, str], reference: str) -> bytes:
@@ -275,7 +273,7 @@ def read_key(folder: Path, environ: Mapping[str, str], reference: str) -> bytes:
     """
     errors = ConfigErrors()
     values: dict[str, Any] = {"state": {"key": reference}}
-    ReferenceResolver(folder, environ, lambda _: (reference, reference), errors).resolve(values)
+    ReferenceResolver(folder, environ, lambda _key: verbatim(reference), errors).resolve(values)
     errors.raise_if_any()
     return bytes(values["state"]["key"])
 
@@ -287,7 +285,7 @@ def read_secret(folder: Path, environ: Mapping[str, str], reference: str, key: K
         Fatal MM-CFG-SECRET: The secret is missing or invalid.
     """
     errors = ConfigErrors()
-    references = ReferenceResolver(folder, environ, lambda _: (reference, reference), errors)
+    references = ReferenceResolver(folder, environ, lambda _key: verbatim(reference), errors)
     text = references._read_text(reference, key)
     if text is not None and key[0] == "systems" and key[-1] in SECRETS:
         text = references._clean_secret(text, key)
@@ -362,7 +360,7 @@ def resolve_master_key(folder: Path, environ: Mapping[str, str], reference: str)
     """
     from medmost.crypto.master_key import LocalKey  # `status` must start without cryptography
 
-    scheme, _, rest = reference.partition(":")
+    scheme, __, rest = reference.partition(":")
     if scheme not in KEY_SERVICE_SCHEMES:
         return LocalKey(read_key(folder, environ, reference))
     return (_vault_key if scheme == "vault" else _pkcs11_key)(folder, environ, rest)
@@ -373,7 +371,7 @@ def signing_key(folder: Path, environ: Mapping[str, str], reference: str, pem: s
 
     `pem` is the private key. It is ignored if `reference` points to a key service.
     """
-    scheme, _, rest = reference.partition(":")
+    scheme, __, rest = reference.partition(":")
     if scheme == "vault":
         from medmost.crypto.vault import VaultSigningKey
 
@@ -394,7 +392,7 @@ def _vault_key(folder: Path, environ: Mapping[str, str], rest: str) -> VaultKey:
     try:
         parts = urlsplit(rest)
         options = dict(parse_qsl(parts.query, strict_parsing=True))
-        mount, _, key = unquote(parts.path).strip("/").rpartition("/")
+        mount, __, key = unquote(parts.path).strip("/").rpartition("/")
         valid = (
             parts.scheme in ("http", "https")
             and bool(parts.hostname)
@@ -412,7 +410,7 @@ def _vault_key(folder: Path, environ: Mapping[str, str], rest: str) -> VaultKey:
         raise _invalid_reference(VAULT_EXAMPLE)
     ca = folder / options["ca"].removeprefix("file:") if "ca" in options else None
     if ca is not None and not ca.is_file():
-        raise Fatal("MM-CFG-SECRET", f"файла {ca} нет", f"there is no file {ca}")
+        raise Fatal("MM-CFG-SECRET", _("there is no file {ca}").format(ca=ca))
     address = VaultAddress(
         f"{parts.scheme}://{parts.netloc}", mount, key, options.get("namespace", ""), str(ca or "")
     )
@@ -423,7 +421,7 @@ def _pkcs11_key(folder: Path, environ: Mapping[str, str], rest: str) -> TokenKey
     """Parse a PKCS #11 URI (RFC 7512) and return the key that it identifies."""
     from medmost.crypto.pkcs11 import TokenAddress, TokenKey
 
-    path, _, query = rest.partition("?")
+    path, __, query = rest.partition("?")
     try:
         names = dict(parse_qsl(path, strict_parsing=True, separator=";"))
         options = dict(parse_qsl(query, strict_parsing=True))
@@ -439,8 +437,7 @@ def _pkcs11_key(folder: Path, environ: Mapping[str, str], rest: str) -> TokenKey
 def _secret_reader(folder: Path, environ: Mapping[str, str], reference: str) -> Callable[[], str]:
     """Return a function that reads the secret again on each call."""
     if not reference.startswith(("file:", "env:")):
-        ru, en = "токен и PIN указываются как file:… или env:…", "specify a token or PIN as file:… or env:…"
-        raise Fatal("MM-CFG-SECRET", ru, en)
+        raise Fatal("MM-CFG-SECRET", _("specify a token or PIN as file:… or env:…"))
 
     def read() -> str:
         try:
@@ -448,14 +445,10 @@ def _secret_reader(folder: Path, environ: Mapping[str, str], reference: str) -> 
         except Fatal as error:
             from medmost.crypto.master_key import service_denied
 
-            raise service_denied(error.ru, error.en) from error
+            raise service_denied(Message.of(error)) from error
 
     return read
 
 
 def _invalid_reference(form: str) -> Fatal:
-    return Fatal(
-        "MM-CFG-SECRET",
-        f"ключ в службе ключей пишется так: {form}",
-        f"expected a key service reference like {form}",
-    )
+    return Fatal("MM-CFG-SECRET", _("expected a key service reference like {form}").format(form=form))

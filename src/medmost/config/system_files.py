@@ -22,6 +22,8 @@ from medmost.systems.adapter.record import ADDED, own_places
 from medmost.systems.adapter.templates import names_in
 from medmost.systems.channels import EXCHANGE, ON_REQUEST_CHANNELS, SINGLE_WRITER_CHANNELS
 from medmost.systems.settings import Channel
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 
 def systems_of(config: Config) -> dict[Side, SystemFile]:
@@ -58,7 +60,7 @@ def systems_in(folder: Path) -> dict[Side, SystemFile]:
 
 def use_titles(systems: Mapping[Side, SystemFile]) -> None:
     """Use the titles from these system definitions in all further output of this process."""
-    set_system_titles({side: (system.title.ru, system.title.en) for side, system in systems.items()})
+    set_system_titles({side: Message.of(system.title) for side, system in systems.items()})
 
 
 def use_configured_titles(config: Config) -> None:
@@ -104,39 +106,34 @@ def validate_definitions(systems: Mapping[Side, SystemFile], mappings: Mapping[s
             kind, or a kind cannot be looked up by its key before it is created.
     """
     errors = [
-        _definition_error(system, ru, en)
+        _definition_error(system, message)
         for side, system in systems.items()
-        for ru, en in _login_errors(side, system)
+        for message in _login_errors(side, system)
     ]
     for side, system in systems.items():
         declared = [other.collections for other in systems.values() if other.collections is not None]
         for kind in system.collections or ():
             if kind not in mappings and all(kind in collections for collections in declared):
-                ru, en = (
-                    f"collections: нет типа данных «{kind}»",
-                    f'collections: there is no data type "{kind}"',
-                )
-                errors.append(_definition_error(system, ru, en))
+                message = _('collections: there is no data type "{kind}"').format(kind=kind)
+                errors.append(_definition_error(system, message))
         key = system.find.key
         for kind, mapping in mappings.items():
             created_here = side in mapping.rule.creates and mapping.rule.source is not side
             if created_here and (key is None or not key.finds(kind)):
-                ru = (
-                    f"find.key: тип данных «{kind}» создаётся в этой системе, а найти его по ключу нельзя; "
-                    f"если создавать его здесь не нужно, укажите в его файле creates: [{side.other}]"
-                )
-                en = (
-                    f'find.key: medmost creates "{kind}" in this system and cannot find it by its key; '
-                    f"if it is not needed here, set creates: [{side.other}] in the data type's file"
-                )
-                errors.append(_definition_error(system, ru, en))
+                message = _(
+                    'find.key: medmost creates "{kind}" in this system and cannot find it by its key; '
+                    "if it is not needed here, set creates: [{other}] in the data type's file"
+                ).format(kind=kind, other=side.other)
+                errors.append(_definition_error(system, message))
         for mapping in mappings.values() if not system.python else ():
-            errors += [_definition_error(system, ru, en) for ru, en in _mapping_errors(side, system, mapping)]
+            errors += [
+                _definition_error(system, message) for message in _mapping_errors(side, system, mapping)
+            ]
     if errors:
         raise combine_errors(errors)
 
 
-def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterator[tuple[str, str]]:
+def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterator[Message]:
     """Yield errors for personal data in a URL and for fields that read an unknown computed member."""
     key, kind = system.find.key, mapping.rule.kind
     query = key.fields.get(kind, {}) if key is not None and key.method == "GET" else {}
@@ -147,23 +144,16 @@ def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Ite
         if path is None:
             continue
         if field.data in (DataClass.IDENTITY, DataClass.CONTACT) and paths_in_url & {path.at, *path.also}:
-            yield (
-                (
-                    f"find.key.fields.{kind}: поле «{field.title.ru}» личное, оно не пишется в адрес "
-                    "без find.key.personal_data_in_url: true"
-                ),
-                (
-                    f"find.key.fields.{kind}: {field.title.en} is personal data and must not appear in a URL "
-                    "unless find.key.personal_data_in_url is true"
-                ),
-            )
-        prefix, _, name = path.at.partition(".")
+            yield _(
+                "find.key.fields.{kind}: {title} is personal data and must not appear in a URL unless "
+                "find.key.personal_data_in_url is true"
+            ).format(kind=kind, title=field.title)
+        prefix, __, name = path.at.partition(".")
         names = (*system.ids, *system.times, *system.signs)
         if prefix == ADDED and name not in names:
             available = ", ".join(f"{ADDED}.{member}" for member in names) or "–"
-            yield (
-                f"{path.at}: его читает поле {field.name} типа данных «{kind}», а есть только {available}",
-                f'{path.at}: the field {field.name} of "{kind}" reads it, but there are only {available}',
+            yield _('{at}: the field {field} of "{kind}" reads it, but there are only {available}').format(
+                at=path.at, field=field.name, kind=kind, available=available
             )
 
 
@@ -186,27 +176,17 @@ def with_channels(
     return changed
 
 
-def _login_errors(side: Side, system: SystemFile) -> Iterator[tuple[str, str]]:
+def _login_errors(side: Side, system: SystemFile) -> Iterator[Message]:
     """Yield an error if the system's login method is not supported on its side."""
     login = system.login.by
     if side is Side.EMIAS and login == "esia":
-        yield (
-            (
-                "login: вход esia есть только у Госуслуг; допустимо: "
-                "none, client credentials, basic, fixed token, session"
-            ),
-            (
-                "login: only Gosuslugi has `esia`; allowed: "
-                "none, client credentials, basic, fixed token, session"
-            ),
+        yield _(
+            "login: only Gosuslugi has `esia`; allowed: none, client credentials, basic, fixed token, session"
         )
     if side is Side.GOSUSLUGI and login not in ("esia", "none"):
-        yield (
-            f"login: на стороне Госуслуг нет входа «{login}»; допустимо: esia, none",
-            f"login: `{login}` is not supported for Gosuslugi; allowed: esia, none",
-        )
+        yield _("login: `{login}` is not supported for Gosuslugi; allowed: esia, none").format(login=login)
 
 
-def _definition_error(system: SystemFile, ru: str, en: str) -> Fatal:
+def _definition_error(system: SystemFile, message: Message) -> Fatal:
     file = f"systems/{system.system}.yaml"
-    return Fatal("MM-SYSTEM-RULE", f"файл {file}: {ru}", f"file {file}: {en}")
+    return Fatal("MM-SYSTEM-RULE", _("file {file}: {reason}").format(file=file, reason=message))

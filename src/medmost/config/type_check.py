@@ -12,16 +12,18 @@ import msgspec
 from medmost.config.errors import ConfigErrors, Key
 from medmost.config.settings import Config
 from medmost.files.validation import fields_of, find_violations, is_struct, unwrap_type, values_of
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
-Locator = Callable[[Key], tuple[str, str]]
-_TYPE_NAMES: dict[Any, tuple[str, str]] = {
-    str: ("строка в кавычках", "a quoted string"),
-    Path: ("строка в кавычках", "a quoted string"),
-    int: ("целое число", "an integer"),
-    float: ("число", "a number"),
-    bool: ("true или false", "true or false"),
-    tuple: ("список в [скобках]", "a list in [brackets]"),
-    dict: ("раздел", "a table"),
+Locator = Callable[[Key], Message]
+_TYPE_NAMES: dict[Any, Message] = {
+    str: _("a quoted string"),
+    Path: _("a quoted string"),
+    int: _("an integer"),
+    float: _("a number"),
+    bool: _("true or false"),
+    tuple: _("a list in [brackets]"),
+    dict: _("a table"),
 }
 _DERIVED_FIELDS: dict[Key, set[str]] = {(): {"folder", "references"}, ("state",): {"path"}}
 """Fields that the loader computes. Users cannot set them."""
@@ -60,10 +62,9 @@ def type_at(key: Key) -> Any | None:
 
 def check(values: dict[str, Any], locate: Locator, errors: ConfigErrors) -> None:
     """Add an error for each unknown key, missing key and value of the wrong type."""
-    for problem, key, type_, _ in find_violations(values, Config, fits=_is_valid, words=settings_in):
+    for problem, key, type_, __ in find_violations(values, Config, fits=_is_valid, words=settings_in):
         if problem == "missing":
-            ru, en = "обязательная настройка не задана", "this required setting is missing"
-            errors.add("MM-CFG-MISSING", locate(key), ru, en)
+            errors.add("MM-CFG-MISSING", locate(key), _("this required setting is missing"))
         elif problem == "unknown":
             report_unknown(key, list(settings_in(type_, key[:-1])), locate(key), errors)
         else:
@@ -80,18 +81,23 @@ def _is_valid(value: Any, type_: Any) -> bool:
     return True
 
 
-def _report_invalid_value(type_: Any, location: tuple[str, str], errors: ConfigErrors) -> None:
+def _report_invalid_value(type_: Any, location: Message, errors: ConfigErrors) -> None:
     if names := ", ".join(values_of(type_)):
-        ru, en = f"одно из: {names}", f"one of: {names}"
+        message = _("one of: {names}").format(names=names)
     else:
         base_type = dict if is_struct(type_) else get_origin(type_) or type_
-        ru, en = _TYPE_NAMES.get(base_type, ("другое значение", "a different type of value"))
-    errors.add("MM-CFG-VALUE", location, f"здесь должно быть: {ru}", f"expected: {en}")
+        message = _TYPE_NAMES.get(base_type, _("a different type of value"))
+    errors.add("MM-CFG-VALUE", location, _("expected: {reason}").format(reason=message))
 
 
-def report_unknown(key: Key, allowed: list[str], location: tuple[str, str], errors: ConfigErrors) -> None:
+def report_unknown(key: Key, allowed: list[str], location: Message, errors: ConfigErrors) -> None:
     matches = difflib.get_close_matches(str(key[-1]), allowed, n=1)
     names = ", ".join(allowed)
-    ru = "такой настройки нет; " + (f"может быть, «{matches[0]}»? " if matches else "") + f"есть: {names}"
-    en = "no such setting; " + (f"did you mean `{matches[0]}`? " if matches else "") + f"valid names: {names}"
-    errors.add("MM-CFG-UNKNOWN", location, ru, en)
+    errors.add(
+        "MM-CFG-UNKNOWN",
+        location,
+        _("no such setting; {hint}valid names: {names}").format(
+            hint=(_("did you mean `{suggestion}`? ").format(suggestion=matches[0]) if matches else ""),
+            names=names,
+        ),
+    )

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from urllib.parse import SplitResult, quote, urlsplit
 
-NO_PATH_MESSAGE = (
-    "console.public_url не может содержать путь: выделите отдельный адрес вида https://имя[:порт]",
-    "console.public_url cannot contain a path: use a dedicated address like https://name[:port]",
+from medmost.translation import gettext as _
+
+NO_PATH_MESSAGE = _(
+    "console.public_url cannot contain a path: use a dedicated address like https://name[:port]"
 )
 
 
@@ -77,7 +78,7 @@ def is_proxy(address: str) -> bool:
 
 def with_password(address: str, password: str) -> str:
     """Return the URL with `password` inserted, or unchanged if it has no user name or `password` is empty."""
-    scheme, _, rest = address.partition("://")
+    scheme, __, rest = address.partition("://")
     credentials, at, server = rest.rpartition("@")
     if not password or not at:
         return address

@@ -31,18 +31,16 @@ from medmost.domain.values.contacts import ADDRESS_PARSERS, CONTACT_METHODS, Con
 from medmost.domain.values.maintenance_windows import parse
 from medmost.systems.adapter.definition.load import find_system
 from medmost.systems.channels import EXCHANGE_CHANNELS
+from medmost.translation import Message, pgettext
+from medmost.translation import gettext as _
 
 BROKERS = ("amqp", "amqps", "kafka", "kafkas")
 _PREFIX = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]{0,59}")
 _HOST = re.compile(r"[\w.-]+(:\d{1,5})?|[0-9a-fA-F:.]*:[0-9a-fA-F:.]*")
 MIN_AUDIT_MEMORY_MB = 128
-WEB_URL_MESSAGE = (
-    "адрес вида https://имя[:порт][/путь], без пароля и параметров",
-    "expected a URL like https://name[:port][/path], without a password or parameters",
-)
-LOOPBACK_ONLY_MESSAGE = (
-    "настройки стенда могут вести только на эту машину (127.0.0.1, ::1, localhost)",
-    "a simulator configuration may only point to this machine (127.0.0.1, ::1, localhost)",
+WEB_URL_MESSAGE = _("expected a URL like https://name[:port][/path], without a password or parameters")
+LOOPBACK_ONLY_MESSAGE = _(
+    "a simulator configuration may only point to this machine (127.0.0.1, ::1, localhost)"
 )
 FER_KINDS = ("organization", "schedule", "slot", "visit")
 """The kinds that КУ ФЭР requests."""
@@ -68,32 +66,28 @@ class Rules:
         self._check_channels()
         self._check_ferzl()
 
-    def _report(self, key: Key, ru: str, en: str, code: str = "MM-CFG-VALUE") -> None:
-        self.troubles.add(code, self.place(key), ru, en)
+    def _report(self, key: Key, message: Message, code: str = "MM-CFG-VALUE") -> None:
+        self.troubles.add(code, self.place(key), message)
 
     def _check_storage(self) -> None:
         url = self.config.state.url
         if url.startswith("postgresql://"):
             if not is_postgresql(url):
-                ru = (
-                    "адрес не читается: пароль укажите в state.password или запишите знаки @ / % "
-                    "как %40 %2F %25"
+                self._report(
+                    ("state", "url"),
+                    _("invalid URL: put the password in state.password, or write @ / % as %40 %2F %25"),
                 )
-                en = "invalid URL: put the password in state.password, or write @ / % as %40 %2F %25"
-                self._report(("state", "url"), ru, en)
             elif urlsplit(url).password and "MEDMOST_" not in self.place(("state", "url"))[1]:
-                ru = (
-                    "пароль нельзя писать в файл настроек: укажите state.password = "
-                    '"file:secrets/…" или "env:ИМЯ"'
+                self._report(
+                    ("state", "url"),
+                    _(
+                        "a password must not be written in the settings file: "
+                        'write state.password = "file:secrets/…" or "env:NAME"'
+                    ),
+                    "MM-CFG-SECRET",
                 )
-                en = (
-                    "a password must not be written in the settings file: "
-                    'write state.password = "file:secrets/…" or "env:NAME"'
-                )
-                self._report(("state", "url"), ru, en, "MM-CFG-SECRET")
         elif not url.startswith("sqlite:///") or url == "sqlite:///":
-            ru = "можно: sqlite:///ФАЙЛ или postgresql://ПОЛЬЗОВАТЕЛЬ@СЕРВЕР/БАЗА"
-            self._report(("state", "url"), ru, "allowed: sqlite:///FILE or postgresql://USER@HOST/DATABASE")
+            self._report(("state", "url"), _("allowed: sqlite:///FILE or postgresql://USER@HOST/DATABASE"))
         for key in KEYS:
             self._check_key_service(key)
         self._check_journal()
@@ -102,11 +96,10 @@ class Rules:
     def _check_journal(self) -> None:
         journal = self.config.journal
         if not journal.every >= 60:
-            self._report(("journal", "every"), "секунды, от 60", "seconds, 60 or more")
+            self._report(("journal", "every"), _("seconds, 60 or more"))
         for name in ("file", "stamps"):
             if getattr(journal, name) and "journal.key" not in self.config.references:
-                ru, en = "без journal.key подписывать нечем", "a signing key is required: set journal.key"
-                self._report(("journal", name), ru, en)
+                self._report(("journal", name), _("a signing key is required: set journal.key"))
         if journal.stamps:
             self._check_service_url(("journal", "stamps"), journal.stamps)
 
@@ -116,10 +109,9 @@ class Rules:
             return
         parts = split_url(reference.removeprefix("vault:"))
         if self.config.environment.name == "stand" and not is_loopback(parts.hostname or ""):
-            self._report(key, *LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
+            self._report(key, LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
         elif parts.scheme != "https" and not is_loopback(parts.hostname or ""):
-            ru, en = "к другой машине можно только https://", "a remote host requires https://"
-            self._report(key, ru, en)
+            self._report(key, _("a remote host requires https://"))
 
     def _check_queue(self) -> None:
         """Validate the queue settings. Errors never include the URL, because it may contain a password."""
@@ -137,70 +129,69 @@ class Rules:
                 valid = False
             if not valid:
                 allowed = "embedded:, amqp://, amqps://, kafka://, kafkas://"
-                ru = f"можно: {allowed} (имя@узел:порт); пароль укажите в queue.password"
-                en = f"allowed: {allowed} (name@host:port); put the password in queue.password"
-                self._report(("queue", "url"), ru, en)
+                self._report(
+                    ("queue", "url"),
+                    _("allowed: {allowed} (name@host:port); put the password in queue.password").format(
+                        allowed=allowed
+                    ),
+                )
         if not _PREFIX.fullmatch(queue.prefix):
-            ru, en = (
-                "латинские буквы, цифры, точка, дефис, до 60",
-                "Latin letters, digits, dots, hyphens, up to 60",
-            )
-            self._report(("queue", "prefix"), ru, en)
+            self._report(("queue", "prefix"), _("Latin letters, digits, dots, hyphens, up to 60"))
 
     def _check_numbers(self) -> None:
         config = self.config
         if not 0 <= config.console.port <= 65535:
-            self._report(
-                ("console", "port"), "порт — число от 0 до 65535", "a port is a number from 0 to 65535"
-            )
+            self._report(("console", "port"), _("a port is a number from 0 to 65535"))
         if config.console.public_url and not is_web_url(config.console.public_url):
-            self._report(("console", "public_url"), *WEB_URL_MESSAGE)
+            self._report(("console", "public_url"), WEB_URL_MESSAGE)
         elif has_path(config.console.public_url or ""):
-            self._report(("console", "public_url"), *NO_PATH_MESSAGE)
+            self._report(("console", "public_url"), NO_PATH_MESSAGE)
         if config.metrics.port is not None and not 0 < config.metrics.port <= 65535:
-            self._report(
-                ("metrics", "port"), "порт — число от 1 до 65535", "a port is a number from 1 to 65535"
-            )
+            self._report(("metrics", "port"), _("a port is a number from 1 to 65535"))
         self._check_trusted_proxies()
         if not 0 <= config.console.undo_seconds <= MAX_UNDO_SECONDS:
-            ru, en = f"секунды, от 0 до {MAX_UNDO_SECONDS:g}", f"seconds, from 0 to {MAX_UNDO_SECONDS:g}"
-            self._report(("console", "undo_seconds"), ru, en)
+            self._report(
+                ("console", "undo_seconds"),
+                _("seconds, from 0 to {max_undo_seconds:g}").format(max_undo_seconds=MAX_UNDO_SECONDS),
+            )
         if not config.poll.min > 0:
-            self._report(("poll", "min"), "секунды, больше нуля", "seconds, more than zero")
+            self._report(("poll", "min"), _("seconds, more than zero"))
         elif config.poll.max < config.poll.min:
-            ru = f"секунды, не меньше poll.min ({config.poll.min:g})"
-            self._report(("poll", "max"), ru, f"seconds, not less than poll.min ({config.poll.min:g})")
+            self._report(
+                ("poll", "max"), _("seconds, not less than poll.min ({min:g})").format(min=config.poll.min)
+            )
         if config.secrets.days < 0:
-            self._report(("secrets", "days"), "дни, от нуля", "days, zero or more")
+            self._report(("secrets", "days"), _("days, zero or more"))
         if config.notices.quiet < 0:
-            self._report(("notices", "quiet"), "секунды, от нуля", "seconds, zero or more")
+            self._report(("notices", "quiet"), _("seconds, zero or more"))
         if config.deliver.in_flight < 1:
-            self._report(("deliver", "in_flight"), "целое число от 1", "an integer, 1 or more")
+            self._report(("deliver", "in_flight"), _("an integer, 1 or more"))
         if not config.deliver.deadline > 0:
-            self._report(("deliver", "deadline"), "секунды, больше нуля", "seconds, more than zero")
+            self._report(("deliver", "deadline"), _("seconds, more than zero"))
 
         brakes = self.config.brakes
         for name in brakes.__struct_fields__:
             maximum = 100 if name.endswith("percent") else 1_000_000
             if not 0 <= getattr(brakes, name) <= maximum:
-                self._report(
-                    ("brakes", name), f"целое число от 0 до {maximum}", f"an integer from 0 to {maximum}"
-                )
+                self._report(("brakes", name), _("an integer from 0 to {maximum}").format(maximum=maximum))
 
     def _check_stages(self) -> None:
         kinds = known_kinds(self.config.folder)
         for kind, stage in self.config.stages.items():
             if kind not in kinds:
                 matches = difflib.get_close_matches(kind, kinds, n=1)
-                ru = "такого типа данных нет; " + (f"может быть, «{matches[0]}»? " if matches else "")
-                en = "no such data type; " + (f"did you mean `{matches[0]}`? " if matches else "")
+                message = _("no such data type; {hint}").format(
+                    hint=(_("did you mean `{suggestion}`? ").format(suggestion=matches[0]) if matches else "")
+                )
                 names = ", ".join(kinds)
                 self._report(
-                    ("stages", kind), f"{ru}есть: {names}", f"{en}valid names: {names}", "MM-CFG-UNKNOWN"
+                    ("stages", kind),
+                    _("{reason}valid names: {names}").format(reason=message, names=names),
+                    "MM-CFG-UNKNOWN",
                 )
             elif stage not in stages_of(kind):
                 names = ", ".join(stages_of(kind))
-                self._report(("stages", kind), f"такого этапа нет; есть: {names}", f"no such stage: {names}")
+                self._report(("stages", kind), _("no such stage: {names}").format(names=names))
 
     def _check_channels(self) -> None:
         """Validate the channel of each kind, and check that the canary record can still be read."""
@@ -208,25 +199,29 @@ class Rules:
         for kind, channel in settings.channels.items():
             if kind not in kinds:
                 names = ", ".join(kinds)
-                ru, en = (
-                    f"такого типа данных нет; есть: {names}",
-                    f"no such data type; valid names: {names}",
+                self._report(
+                    ("systems", "gosuslugi", "channels", kind),
+                    _("no such data type; valid names: {names}").format(names=names),
+                    "MM-CFG-UNKNOWN",
                 )
-                self._report(("systems", "gosuslugi", "channels", kind), ru, en, "MM-CFG-UNKNOWN")
             elif channel not in EXCHANGE_CHANNELS and settings.canary.partition("/")[0] == kind:
-                ru = f"{kind} идёт не через обмен (channels): выберите контрольную запись другого типа данных"
-                en = f"{kind} does not use the exchange (channels): choose a record of another data type"
-                self._report(("systems", "gosuslugi", "canary"), ru, en)
-            elif channel == "remd" and kind not in ("result", "vaccination", *settings.remd.editions):
-                ru = f"для типа данных {kind} нет документов: укажите редакции в gosuslugi.remd.editions"
-                en = f"there are no documents for {kind}: list its editions in gosuslugi.remd.editions"
-                self._report(("systems", "gosuslugi", "channels", kind), ru, en)
-            elif channel == "smev3" and kind != "request":
-                ru, en = (
-                    "через smev3 идут только заявления (request)",
-                    "only requests (request) can use smev3",
+                self._report(
+                    ("systems", "gosuslugi", "canary"),
+                    _(
+                        "{kind} does not use the exchange (channels): choose a record of another data type"
+                    ).format(kind=kind),
                 )
-                self._report(("systems", "gosuslugi", "channels", kind), ru, en)
+            elif channel == "remd" and kind not in ("result", "vaccination", *settings.remd.editions):
+                self._report(
+                    ("systems", "gosuslugi", "channels", kind),
+                    _(
+                        "there are no documents for {kind}: list its editions in gosuslugi.remd.editions"
+                    ).format(kind=kind),
+                )
+            elif channel == "smev3" and kind != "request":
+                self._report(
+                    ("systems", "gosuslugi", "channels", kind), _("only requests (request) can use smev3")
+                )
         if settings.remd.url:
             self._check_remd()
         if "smev3" in settings.channels.values():
@@ -240,16 +235,15 @@ class Rules:
         key: Key = ("systems", "gosuslugi", "remd")
         for name in ("client_entity_id", "reply_to"):
             if not getattr(remd, name):
-                ru, en = "нужно, раз указан адрес РЭМД (url)", "required if the РЭМД url is set"
-                self._report((*key, name), ru, en, "MM-CFG-MISSING")
+                self._report((*key, name), _("required if the РЭМД url is set"), "MM-CFG-MISSING")
         self._check_callers(key, remd.allow, "РЭМД")
         self._check_service_url((*key, "url"), remd.url)
         if remd.patience < 1:
-            self._report((*key, "patience"), "не меньше секунды", "at least one second")
+            self._report((*key, "patience"), _("at least one second"))
         if remd.per_minute < 1:
-            self._report((*key, "per_minute"), "не меньше одного вызова", "at least one request")
+            self._report((*key, "per_minute"), _("at least one request"))
         if remd.search_days < 1:
-            self._report((*key, "search_days"), "не меньше одного дня", "at least one day")
+            self._report((*key, "search_days"), _("at least one day"))
 
     def _check_smev3(self) -> None:
         """Validate the settings for sending events through СМЭВ 3."""
@@ -257,8 +251,7 @@ class Rules:
         key: Key = ("systems", "gosuslugi", "smev3")
         for name in ("url", "env"):
             if not getattr(smev3, name):
-                ru, en = "нужно для канала smev3", "required for the smev3 channel"
-                self._report((*key, name), ru, en, "MM-CFG-MISSING")
+                self._report((*key, name), _("required for the smev3 channel"), "MM-CFG-MISSING")
         if smev3.url:
             self._check_service_url((*key, "url"), smev3.url)
 
@@ -269,13 +262,15 @@ class Rules:
         for kind, channel in channels.items():
             if channel == "fer" and kind not in FER_KINDS:
                 names = ", ".join(FER_KINDS)
-                ru, en = f"через fer идут только {names}", f"only {names} can use fer"
-                self._report(("systems", "gosuslugi", "channels", kind), ru, en)
+                self._report(
+                    ("systems", "gosuslugi", "channels", kind),
+                    _("only {names} can use fer").format(names=names),
+                )
         self._check_callers(key, fer.allow, "КУ ФЭР")
         if not fer.path.startswith("/") or len(fer.path) < 2:
-            self._report((*key, "path"), "путь вида /fer/ErWebService", "a path like /fer/ErWebService")
+            self._report((*key, "path"), _("a path like /fer/ErWebService"))
         if not 1 <= fer.answer_within <= 60:
-            self._report((*key, "answer_within"), "секунды от 1 до 60", "seconds from 1 to 60")
+            self._report((*key, "answer_within"), _("seconds from 1 to 60"))
         for name in ("hub_url", "forward"):
             if url := getattr(fer, name):
                 self._check_service_url((*key, name), url)
@@ -287,21 +282,18 @@ class Rules:
         if ferzl.url:
             self._check_service_url((*key, "url"), ferzl.url)
         if not ferzl.namespace:
-            self._report((*key, "namespace"), "непустая строка", "a non-empty string")
+            self._report((*key, "namespace"), _("a non-empty string"))
         if not 1 <= ferzl.per_minute <= 6000:
-            self._report((*key, "per_minute"), "целое число от 1 до 6000", "an integer from 1 to 6000")
+            self._report((*key, "per_minute"), _("an integer from 1 to 6000"))
         if ferzl.every < 86_400:
-            self._report(
-                (*key, "every"), "секунды, не меньше суток (86400)", "seconds, at least one day (86400)"
-            )
+            self._report((*key, "every"), _("seconds, at least one day (86400)"))
 
     def _check_trusted_proxies(self) -> None:
         for network in self.config.console.trusted_proxies:
             try:
                 ipaddress.ip_network(network)
             except ValueError:
-                ru, en = "адреса или сети вида 10.1.2.0/24", "addresses, or networks like 10.1.2.0/24"
-                self._report(("console", "trusted_proxies"), ru, en)
+                self._report(("console", "trusted_proxies"), _("addresses, or networks like 10.1.2.0/24"))
 
     def _check_callers(self, key: Key, networks: Collection[str], service: str) -> None:
         """Validate the networks from which a government service may send requests."""
@@ -309,57 +301,63 @@ class Rules:
             try:
                 ipaddress.ip_network(network)
             except ValueError:
-                self._report((*key, "allow"), "сети вида 10.1.2.0/24", "networks like 10.1.2.0/24")
+                self._report((*key, "allow"), _("networks like 10.1.2.0/24"))
         if self.config.environment.name == "production" and not networks:
-            ru = f"укажите сети, из которых обращается {service}: остальным здесь не отвечают"
-            en = f"list the networks that {service} connects from: all other requests are rejected"
-            self._report((*key, "allow"), ru, en, "MM-CFG-MISSING")
+            self._report(
+                (*key, "allow"),
+                _("list the networks that {service} connects from: all other requests are rejected").format(
+                    service=service
+                ),
+                "MM-CFG-MISSING",
+            )
 
     def _check_service_url(self, key: Key, url: str) -> None:
         """Validate the URL of an external service. The simulator environment allows only loopback URLs."""
         if split_url(url).scheme not in ("http", "https"):
-            self._report(key, "адрес http:// или https://", "an http:// or https:// URL")
+            self._report(key, _("an http:// or https:// URL"))
         elif self.config.environment.name == "stand" and not is_loopback(urlsplit(url).hostname or ""):
-            self._report(key, *LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
+            self._report(key, LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
 
     def _check_gate(self) -> None:
         gate = self.config.gate
         if gate.people not in (1, 2):
-            self._report(("gate", "people"), "1 или 2", "1 or 2")
+            self._report(("gate", "people"), _("1 or 2"))
         for name in ("grace", "patience", "sample", "sample_every"):
             if getattr(gate, name) < 0:
-                self._report(("gate", name), "не меньше нуля", "not less than zero")
+                self._report(("gate", name), _("not less than zero"))
         for name in set(gate.thresholds) - set(THRESHOLDS):
             names = ", ".join(THRESHOLDS)
             self._report(
-                ("gate", "thresholds", name), f"такого условия нет; есть: {names}", f"valid names: {names}"
+                ("gate", "thresholds", name),
+                pgettext("validation", "valid names: {names}").format(names=names),
             )
 
     def _check_contacts(self) -> None:
         for index, person in enumerate(self.config.contacts.people):
             key: Key = ("contacts", "people", index)
             if not (person.urls or any(getattr(person, method) for method in CONTACT_METHODS)):
-                ru, en = "нужен хотя бы один адрес", "at least one address is needed"
-                self._report((*key, "urls"), ru, en)
+                self._report((*key, "urls"), _("at least one address is needed"))
             for method in CONTACT_METHODS:
                 self._check_contact_address(key, method, getattr(person, method))
             for url in person.urls:
                 if "://" not in url:
-                    ru = "адрес пишется со схемой, например mailto://почта-сервер?to=…, или file:/env:"
-                    en = "a URL needs a scheme, as in mailto://mail-server?to=…, or file:/env:"
-                    self._report((*key, "urls"), ru, en)
+                    self._report(
+                        (*key, "urls"),
+                        _("a URL needs a scheme, as in mailto://mail-server?to=…, or file:/env:"),
+                    )
             for window in person.duty:
                 if parse(window) is None:
-                    ru = "время дежурства вида «daily 08:00-20:00» или «sat 09:00-18:00», по Москве"
                     self._report(
-                        (*key, "duty"), ru, "expected a duty window like `daily 08:00-20:00`, in Moscow time"
+                        (*key, "duty"), _("expected a duty window like `daily 08:00-20:00`, in Moscow time")
                     )
             if person.after < 0:
-                self._report((*key, "after"), "минуты, не меньше нуля", "minutes, not less than zero")
+                self._report((*key, "after"), _("minutes, not less than zero"))
             for event in set(person.events or ()) - set(EVENTS):
                 names = ", ".join(EVENTS)
-                ru = f"события «{event}» нет; есть: {names}"
-                self._report((*key, "events"), ru, f"there is no event `{event}`; valid names: {names}")
+                self._report(
+                    (*key, "events"),
+                    _("there is no event `{event}`; valid names: {names}").format(event=event, names=names),
+                )
 
     def _check_contact_address(self, person: Key, method: ContactMethod, text: str) -> None:
         """Validate an email address, chat or phone number, and check that its method is configured."""
@@ -368,39 +366,45 @@ class Rules:
         try:
             ADDRESS_PARSERS[method](text)
         except InvalidAddress as error:
-            self._report((*person, method), error.ru, error.en)
+            self._report((*person, method), Message.of(error))
         if method not in self.config.notices.ways:
-            ru = f"не задано notices.{method}: как туда отправлять"
-            self._report((*person, method), ru, f"notices.{method} must be set to send to this address")
+            self._report(
+                (*person, method),
+                _("notices.{method} must be set to send to this address").format(method=method),
+            )
 
     def _check_notices(self) -> None:
         for method, address in self.config.notices.ways.items():
             if "://" not in address or "{to}" not in address:
-                ru = "адрес Apprise с {to} на месте получателя, например mailtos://имя:пароль@сервер?to={to}"
-                en = "an Apprise URL with {to} for the recipient, as in mailtos://name:password@host?to={to}"
-                self._report(("notices", method), ru, en)
+                self._report(
+                    ("notices", method),
+                    _(
+                        "an Apprise URL with {to} for the recipient, as in "
+                        "mailtos://name:password@host?to={to}"
+                    ),
+                )
         night, heartbeat = self.config.notices.night, self.config.notices.heartbeat
         if night and parse(night) is None:
-            self._report(
-                ("notices", "night"), "окно вида «daily 23:00-07:00»", "a window like `daily 23:00-07:00`"
-            )
+            self._report(("notices", "night"), _("a window like `daily 23:00-07:00`"))
         for host in self.config.notices.hosts or ():
             if not _HOST.fullmatch(host):
-                ru = "имя узла или адрес, можно с портом: mail.example.ru или mail.example.ru:465"
-                en = (
-                    "a host name or IP address, with an optional port: mail.example.ru or mail.example.ru:465"
+                self._report(
+                    ("notices", "hosts"),
+                    _(
+                        "a host name or IP address, with an optional port: "
+                        "mail.example.ru or mail.example.ru:465"
+                    ),
                 )
-                self._report(("notices", "hosts"), ru, en)
         audit = self.config.audit
         if audit.at and parse(audit.at) is None:
-            self._report(
-                ("audit", "at"), "окно вида «daily 03:00-05:00»", "a window like `daily 03:00-05:00`"
-            )
+            self._report(("audit", "at"), _("a window like `daily 03:00-05:00`"))
         if audit.memory < MIN_AUDIT_MEMORY_MB:
-            ru, en = f"не меньше {MIN_AUDIT_MEMORY_MB} мегабайт", f"at least {MIN_AUDIT_MEMORY_MB} megabytes"
-            self._report(("audit", "memory"), ru, en)
+            self._report(
+                ("audit", "memory"),
+                _("at least {min_audit_memory_mb} megabytes").format(min_audit_memory_mb=MIN_AUDIT_MEMORY_MB),
+            )
         if heartbeat and not heartbeat.startswith(("http://", "https://")):
-            self._report(("notices", "heartbeat"), "адрес http:// или https://", "an http:// or https:// URL")
+            self._report(("notices", "heartbeat"), _("an http:// or https:// URL"))
 
     def _check_openid(self) -> None:
         settings = self.config.openid
@@ -408,44 +412,40 @@ class Rules:
             return
         parts = split_url(settings.issuer)
         if parts.scheme != "https" and not (parts.scheme == "http" and is_loopback(parts.hostname or "")):
-            self._report(("openid", "issuer"), "адрес вида https://…", "a URL like https://…")
+            self._report(("openid", "issuer"), _("a URL like https://…"))
         self._check_proxy(("openid", "proxy"), settings.proxy)
         for name in ("client_id", "roles"):
             if not getattr(settings, name):
-                ru, en = (
-                    "для входа через OpenID эта настройка обязательна",
-                    "sign-in through OpenID needs this setting",
+                self._report(
+                    ("openid", name), _("sign-in through OpenID needs this setting"), "MM-CFG-MISSING"
                 )
-                self._report(("openid", name), ru, en, "MM-CFG-MISSING")
 
     def _check_proxy(self, key: Key, address: str) -> None:
         if address and not is_proxy(address):
-            ru = "адрес вида http://[имя@]узел:порт; пароль укажите в proxy_password"
-            en = "a URL like http://[name@]host:port; put the password in proxy_password"
-            self._report(key, ru, en)
+            self._report(key, _("a URL like http://[name@]host:port; put the password in proxy_password"))
 
     def _check_systems(self) -> None:
         is_simulator = self.config.environment.name == "stand"
         for side in ("gosuslugi", "emias"):
             settings = getattr(self.config.systems, side)
             if (settings.environment == "stand") != is_simulator:
-                ru = "стенд и настоящая среда не смешиваются; здесь должно быть то же, что в environment.name"
-                en = (
-                    "the simulator cannot be mixed with a real environment; use the value of environment.name"
+                self._report(
+                    ("systems", side, "environment"),
+                    _(
+                        "the simulator cannot be mixed with a real environment; "
+                        "use the value of environment.name"
+                    ),
+                    "MM-CFG-STAND",
                 )
-                self._report(("systems", side, "environment"), ru, en, "MM-CFG-STAND")
             for window in settings.maintenance:
                 if parse(window) is None:
-                    ru = "окно работ вида «daily 02:00-04:00» или «sun 01:00-05:00», по Москве"
-                    en = "expected a window like `daily 02:00-04:00` or `sun 01:00-05:00`, in Moscow time"
-                    self._report(("systems", side, "maintenance"), ru, en)
-            kind, _, ref = settings.canary.partition("/")
+                    self._report(
+                        ("systems", side, "maintenance"),
+                        _("expected a window like `daily 02:00-04:00` or `sun 01:00-05:00`, in Moscow time"),
+                    )
+            kind, __, ref = settings.canary.partition("/")
             if settings.canary and not (kind and ref):
-                ru, en = (
-                    "тип данных и номер записи через косую черту: policy/ID",
-                    "the data type and ID of a record: policy/ID",
-                )
-                self._report(("systems", side, "canary"), ru, en)
+                self._report(("systems", side, "canary"), _("the data type and ID of a record: policy/ID"))
             self._check_base_url(("systems", side, "base_url"), settings.base_url, is_simulator)
             if token_url := getattr(settings, "token_url", ""):
                 self._check_base_url(("systems", side, "token_url"), token_url, is_simulator)
@@ -453,18 +453,19 @@ class Rules:
             if not (
                 settings.user_agent.isascii() and settings.user_agent.isprintable() and settings.user_agent
             ):
-                ru, en = (
-                    "непустая строка из латинских букв и знаков",
-                    "a non-empty string of printable ASCII characters",
+                self._report(
+                    ("systems", side, "user_agent"), _("a non-empty string of printable ASCII characters")
                 )
-                self._report(("systems", side, "user_agent"), ru, en)
             prefix_missing = not settings.webhook_secret.startswith("whsec_") and self._is_new_installation()
             if prefix_missing or not _webhook_key(settings.webhook_secret):
-                ru = "это не секрет вебхуков: нужны whsec_ и за ним base64; новый создаёт medmost access"
-                en = (
-                    "invalid webhook secret: expected whsec_ followed by base64; `medmost access` creates one"
+                self._report(
+                    ("systems", side, "webhook_secret"),
+                    _(
+                        "invalid webhook secret: expected whsec_ followed by base64; "
+                        "`medmost access` creates one"
+                    ),
+                    "MM-CFG-SECRET",
                 )
-                self._report(("systems", side, "webhook_secret"), ru, en, "MM-CFG-SECRET")
         self._check_signer()
 
     def check_custom_system(self, explicit_settings: Collection[str]) -> None:
@@ -475,12 +476,15 @@ class Rules:
         try:
             system = find_system(name, self.config.folder / "systems")
         except Fatal as error:
-            self._report(("systems", EMIAS, "system"), error.ru, error.en, error.code)
+            self._report(("systems", EMIAS, "system"), Message.of(error), error.code)
             return
         for setting in required_settings(system):
             if setting not in explicit_settings:
-                ru, en = f"система «{name}» требует этой настройки", f'the system "{name}" needs this setting'
-                self._report(("systems", EMIAS, setting), ru, en, "MM-CFG-MISSING")
+                self._report(
+                    ("systems", EMIAS, setting),
+                    _('the system "{name}" needs this setting').format(name=name),
+                    "MM-CFG-MISSING",
+                )
 
     def _is_new_installation(self) -> bool:
         """Return whether this installation uses SQLite and has no database yet.
@@ -495,25 +499,27 @@ class Rules:
         missing = "command" if settings.signer == "command" and not settings.command else ""
         missing = "key" if settings.signer != "command" and not settings.key else missing
         if missing:
-            ru = f'для signer = "{settings.signer}" эта настройка обязательна'
-            en = f'signer = "{settings.signer}" needs this setting'
-            self._report(("systems", "gosuslugi", missing), ru, en, "MM-CFG-MISSING")
+            self._report(
+                ("systems", "gosuslugi", missing),
+                _('signer = "{signer}" needs this setting').format(signer=settings.signer),
+                "MM-CFG-MISSING",
+            )
 
     def _check_base_url(self, key: Key, url: str, is_simulator: bool) -> None:
         """Validate a system's URL. Errors never include the URL, because it may contain a password."""
         parts = split_url(url)
         if not is_web_url(url):
-            self._report(key, *WEB_URL_MESSAGE)
+            self._report(key, WEB_URL_MESSAGE)
         elif is_simulator and not is_loopback(parts.hostname or ""):
-            self._report(key, *LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
+            self._report(key, LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
         elif not is_simulator and is_loopback(parts.hostname or ""):
-            ru = 'на эту машину ведут только настройки стенда: environment.name = "stand"'
-            en = 'only a simulator configuration may point to this machine: environment.name = "stand"'
-            self._report(key, ru, en, "MM-CFG-STAND")
-        elif not is_simulator and parts.scheme != "https":
             self._report(
-                key, "вне стенда можно только https://", "only https:// is allowed outside the simulator"
+                key,
+                _('only a simulator configuration may point to this machine: environment.name = "stand"'),
+                "MM-CFG-STAND",
             )
+        elif not is_simulator and parts.scheme != "https":
+            self._report(key, _("only https:// is allowed outside the simulator"))
 
 
 def unusual_webhook_secrets(config: Config) -> list[str]:

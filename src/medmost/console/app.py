@@ -29,6 +29,7 @@ from medmost.features.citizen import views as citizen
 from medmost.operations.base import Answer, Request, WriteOperation
 from medmost.operations.conditions import Conditions
 from medmost.operations.discovery import modules_of
+from medmost.translation import gettext as _
 from medmost.web.guards import SAFE_METHODS, WebRequest, check_origin, guard, language_cookie, optional_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.proxies import TrustedProxies
@@ -82,8 +83,7 @@ async def _check_depth(request: WebRequest) -> None:
         if too_deep:
             raise Fatal(
                 "MM-WEB-REQUEST",
-                f"Вложенность запроса больше {MAX_DEPTH} уровней",
-                f"the request is nested more than {MAX_DEPTH} levels deep",
+                _("the request is nested more than {max_depth} levels deep").format(max_depth=MAX_DEPTH),
             )
 
 

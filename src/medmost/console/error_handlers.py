@@ -17,43 +17,40 @@ from litestar.response import Redirect
 
 from medmost.domain.errors import MedmostError
 from medmost.i18n.names import Lang
+from medmost.translation import Message
+from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.rendering import render_screen
 from medmost.web.responses import PROBLEM_JSON, status_of
 
 log = structlog.get_logger("medmost.console")
-_ERRORS_BY_STATUS: Final[dict[int, tuple[str, str, str]]] = {
+_ERRORS_BY_STATUS: Final[dict[int, tuple[str, Message]]] = {
     400: (
         "MM-WEB-REQUEST",
-        "Запрос составлен неверно: сверьтесь с /api/openapi.json.",
-        "The request is malformed.",
+        _("The request is malformed."),
     ),
-    401: ("MM-WEB-SIGNATURE", "Подпись не подошла или устарела.", "The signature is invalid or has expired."),
-    403: ("MM-WEB-FORBIDDEN", "Вашей роли это не разрешено.", "Your role does not allow this action."),
-    404: ("MM-WEB-NOT-FOUND", "Такого адреса здесь нет.", "There is nothing at this address."),
+    401: ("MM-WEB-SIGNATURE", _("The signature is invalid or has expired.")),
+    403: ("MM-WEB-FORBIDDEN", _("Your role does not allow this action.")),
+    404: ("MM-WEB-NOT-FOUND", _("There is nothing at this address.")),
     405: (
         "MM-WEB-METHOD",
-        "Этот адрес отвечает на другой метод.",
-        "This method is not allowed at this address.",
+        _("This method is not allowed at this address."),
     ),
     413: (
         "MM-WEB-TOO-LARGE",
-        "Тело запроса слишком велико: предел — 1 МБ для вебхуков и SOAP, 10 МБ для остальных запросов.",
-        "The body is too large: the limit is 1 MB for webhooks and SOAP, and 10 MB for other requests.",
+        _("The body is too large: the limit is 1 MB for webhooks and SOAP, and 10 MB for other requests."),
     ),
     500: (
         "MM-WEB-INTERNAL",
-        "Внутренняя ошибка: подробности в журнале работы.",
-        "Internal error: see the logs.",
+        _("Internal error: see the logs."),
     ),
-    503: ("MM-WEB-NOT-READY", "Сейчас работать нельзя.", "The service is temporarily unavailable."),
+    503: ("MM-WEB-NOT-READY", _("The service is temporarily unavailable.")),
 }
-_SIGN_IN: Final = ("MM-WEB-SIGN-IN", "Сначала войдите: /sign-in.", "Sign in first: /sign-in.")
+_SIGN_IN: Final = ("MM-WEB-SIGN-IN", _("Sign in first: /sign-in."))
 _ACCEPT_LANGUAGE_ENTRY: Final = re.compile(
     r"(ru|en)(?:-[\w-]+)?(?:\s*;\s*q=([01](?:\.\d{0,3})?))?", re.IGNORECASE
 )
 """Matches a supported language and its quality value in an Accept-Language entry."""
-_TITLES: Final[dict[Lang, str]] = {"ru": "Запрос не выполнен", "en": "The request failed"}
 
 
 def requested_language(request: WebRequest) -> Lang:
@@ -77,7 +74,7 @@ def problem(
     lang = requested_language(request)
     content = {
         "type": "about:blank",
-        "title": _TITLES[lang],
+        "title": _("The request failed").text(lang),
         "status": status,
         "code": code,
         "detail": detail,
@@ -88,11 +85,11 @@ def problem(
 
 def default_problem(request: WebRequest, status: int, **extensions: Any) -> Response[dict[str, Any]]:
     """Build a problem+json response with the default code and message for an HTTP status."""
-    code, ru, en = _default_error(request, status)
-    return problem(request, status, code, en if requested_language(request) == "en" else ru, **extensions)
+    code, message = _default_error(request, status)
+    return problem(request, status, code, message.text(requested_language(request)), **extensions)
 
 
-def _default_error(request: WebRequest, status: int) -> tuple[str, str, str]:
+def _default_error(request: WebRequest, status: int) -> tuple[str, Message]:
     if status == 401 and not request.url.path.startswith("/hooks/"):
         return _SIGN_IN
     return _ERRORS_BY_STATUS.get(status) or _ERRORS_BY_STATUS[500 if status >= 500 else 400]
@@ -110,14 +107,14 @@ def _error_response(request: WebRequest, status: int) -> Response[Any]:
     if status == 401 and request.method == "GET":
         next_url = request.url.path + (f"?{request.url.query}" if request.url.query else "")
         return Redirect(f"/sign-in?{urlencode({'next': next_url})}", status_code=303)
-    code, ru, en = _default_error(request, status)
+    code, message = _default_error(request, status)
     lang = page_language(request)
     return render_screen(
         request,
         "error.html",
         status_code=status,
         code=code,
-        detail=en if lang == "en" else ru,
+        detail=message.text(lang),
         back=_back_link(request),
     )
 

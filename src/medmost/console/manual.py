@@ -15,23 +15,24 @@ from typing import Any, Final, NamedTuple
 from markdown_it import MarkdownIt
 
 from medmost.i18n.names import Lang
+from medmost.translation import gettext as _
 
 MAX_SEARCH_TERMS, MAX_SEARCH_RESULTS, EXCERPT_CHARS = 8, 30, 220
 MIN_STEM_CHARS: Final = 3
 SECTIONS: Final = (
-    ({"en": "Start", "ru": "Начало работы"}, "index first-hour rehearsal"),
+    (_("Start").as_dict(), "index first-hour rehearsal"),
     (
-        {"en": "Set up", "ru": "Установка и подключение"},
+        _("Set up").as_dict(),
         """deployment proxy registration systems change-mapping linking documents booking policies requests
         going-live""",
     ),
     (
-        {"en": "Operate", "ru": "Эксплуатация"},
+        _("Operate").as_dict(),
         "console staff citizen-faq users monitoring backup keys scaling recovery",
     ),
-    ({"en": "Concepts", "ru": "Принципы работы"}, "architecture security performance glossary"),
+    (_("Concepts").as_dict(), "architecture security performance glossary"),
     (
-        {"en": "Reference", "ru": "Справочник"},
+        _("Reference").as_dict(),
         """commands configuration errors states metrics api python-api limits mapping mapping-language
         system-files fhir federal matching consent-rules reports threats stand""",
     ),
@@ -132,7 +133,7 @@ def contents(lang: Lang) -> list[tuple[str, list[tuple[str, str]]]]:
 
 def titles(lang: Lang) -> list[tuple[str, str]]:
     """Return the name and title of every page, in the order of the table of contents."""
-    return [entry for _, pages in contents(lang) for entry in pages]
+    return [entry for __, pages in contents(lang) for entry in pages]
 
 
 class SearchResult(NamedTuple):
@@ -169,9 +170,9 @@ def search(text: str, lang: Lang) -> list[SearchResult]:
             matches.append(
                 (len(matched), rank, SearchResult(address, page_title, title, _excerpt(section, matched[0])))
             )
-    max_matched = max((count for count, _, _ in matches), default=0)
+    max_matched = max((count for count, *__ in matches), default=0)
     best = sorted((match for match in matches if match[0] == max_matched), key=lambda match: -match[1])
-    return [result for _, _, result in best[:MAX_SEARCH_RESULTS]]
+    return [result for __, __, result in best[:MAX_SEARCH_RESULTS]]
 
 
 def _normalize(text: str) -> str:

@@ -34,6 +34,7 @@ from medmost.crypto.master_key import LocalKey, MasterKey
 from medmost.crypto.patient_key_file import PatientKeyFile, patient_keys_error
 from medmost.crypto.patient_keys import PatientKeys, key_path_of
 from medmost.domain.errors import Fatal
+from medmost.translation import gettext as _
 
 FORMAT_DATA_KEY, FORMAT_PATIENT_KEY = b"\x01", b"\x02"
 """The format byte of a body that is encrypted with the data key only, or also with its patient's key."""
@@ -156,9 +157,7 @@ class Cipher:
         if len(master) != 32:
             raise Fatal(
                 "MM-KEY-FORMAT",
-                "Ключ шифрования базы данных должен содержать 32 байта в base64: "
-                "создайте его командой medmost init",
-                "the encryption key must be 32 bytes in base64: create one with medmost init",
+                _("the encryption key must be 32 bytes in base64: create one with medmost init"),
             )
         return cls(master)
 
@@ -230,8 +229,7 @@ class Cipher:
         if blob[:1] not in (FORMAT_DATA_KEY, FORMAT_PATIENT_KEY) or key is None:
             raise Fatal(
                 "MM-KEY-OTHER",
-                "Запись в базе данных зашифрована другим ключом: проверьте state.key",
-                "a record in the state database is encrypted with another key: check state.key",
+                _("a record in the state database is encrypted with another key: check state.key"),
             )
         try:
             nonce, ciphertext = blob[start : start + 12], blob[start + 12 :]
@@ -239,8 +237,9 @@ class Cipher:
         except (InvalidTag, ValueError) as error:  # ValueError: the blob is too short to contain a nonce
             raise Fatal(
                 "MM-STATE-DAMAGED",
-                f"Запись {table} {row} в базе данных повреждена или перенесена из другой строки",
-                f"record {table} {row} in the state database is damaged or was moved from another row",
+                _(
+                    "record {table} {row} in the state database is damaged or was moved from another row"
+                ).format(table=table, row=row),
             ) from error
 
     def _patient_cipher(self, keys: _Keys, patient: bytes, blob: bytes) -> AESGCM:
@@ -250,17 +249,13 @@ class Cipher:
             Fatal: There is no patient key file, or the patient's key was destroyed.
         """
         if self.people is None:
-            raise patient_keys_error("файл не назван в state.people", "state.people does not specify a file")
+            raise patient_keys_error(_("state.people does not specify a file"))
         generation, current = keys.current_patient_key(self.people.keys, patient)
         if blob[1:6] == keys.kid + generation:
             return current
         key = keys.patient(self.people.keys, patient, blob[1:5], blob[5]) if len(blob) > 5 else None
         if key is None:
-            ru, en = (
-                "Запись принадлежит пациенту, чьи данные уничтожены",
-                "the record belongs to a patient who was erased",
-            )
-            raise Fatal("MM-STATE-ERASED", ru, en)
+            raise Fatal("MM-STATE-ERASED", _("the record belongs to a patient who was erased"))
         return key
 
     def is_current(self, blob: bytes, patient: bytes | None = None) -> bool:

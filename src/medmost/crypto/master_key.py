@@ -14,6 +14,8 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from medmost.crypto.kdf import derive
 from medmost.domain.errors import Transient
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 CACHE_SIZE: Final = 8
 
@@ -101,13 +103,13 @@ class KeyUnavailable(Transient):
     """The key service is unreachable, or it denies access to the key until an operator intervenes."""
 
 
-def away(ru: str, en: str) -> KeyUnavailable:
+def away(message: Message) -> KeyUnavailable:
     return KeyUnavailable(
-        "MM-KEY-AWAY", f"Служба ключей не отвечает: {ru}", f"the key service is not responding: {en}"
+        "MM-KEY-AWAY", _("the key service is not responding: {reason}").format(reason=message)
     )
 
 
-def service_denied(ru: str, en: str) -> KeyUnavailable:
+def service_denied(message: Message) -> KeyUnavailable:
     return KeyUnavailable(
-        "MM-KEY-DENIED", f"Служба ключей отказала: {ru}", f"the key service rejected the request: {en}"
+        "MM-KEY-DENIED", _("the key service rejected the request: {reason}").format(reason=message)
     )

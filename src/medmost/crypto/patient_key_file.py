@@ -20,6 +20,8 @@ import msgspec
 from medmost.crypto.patient_keys import PatientKeys
 from medmost.domain.errors import Fatal
 from medmost.files.access import inherit_owner, reason
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 
 class PatientKeyFile:
@@ -47,7 +49,7 @@ class PatientKeyFile:
         except FileNotFoundError:
             return None
         except OSError as error:
-            raise patient_keys_error(*reason(path, error, ours=True)) from error
+            raise patient_keys_error(reason(path, error, ours=True)) from error
 
     @classmethod
     def create(cls, path: Path) -> PatientKeyFile:
@@ -105,9 +107,7 @@ class PatientKeyFile:
             with _locked(self.path, exclusive=exclusive) as file:
                 stored = _decode(self.path, file)
                 if stored.name != self.keys.name:
-                    raise patient_keys_error(
-                        f"{self.path} от другой базы", f"{self.path} belongs to another database"
-                    )
+                    raise patient_keys_error(_("{path} belongs to another database").format(path=self.path))
                 remaining = stored.without(paths)
                 if remaining is stored:
                     return
@@ -142,7 +142,7 @@ def _decode(path: Path, file: BinaryIO) -> PatientKeys:
     try:
         return msgspec.msgpack.decode(file.read(), type=PatientKeys)
     except ValueError as error:
-        raise patient_keys_error(f"{path} повреждён", f"{path} is damaged") from error
+        raise patient_keys_error(_("{path} is damaged").format(path=path)) from error
 
 
 def _replace(path: Path, keys: PatientKeys) -> None:
@@ -172,17 +172,20 @@ def _write_and_sync(file: BinaryIO, body: bytes) -> None:
 
 
 def _not_writable(path: Path, error: OSError) -> Fatal:
-    ru, en = reason(path, error, ours=True)
+    message = reason(path, error, ours=True)
     return Fatal(
         "MM-KEY-READONLY",
-        f"Из файла ключей пациентов нельзя удалить ключ: {ru}. Разрешите запись в файл и его каталог",
-        f"keys cannot be removed from the patient key file: {en}. Make the file and its directory writable",
+        _(
+            "keys cannot be removed from the patient key file: {reason}. "
+            "Make the file and its directory writable"
+        ).format(reason=message),
     )
 
 
-def patient_keys_error(ru: str, en: str) -> Fatal:
+def patient_keys_error(message: Message) -> Fatal:
     return Fatal(
         "MM-KEY-PEOPLE",
-        f"Нет ключей пациентов: {ru}. Восстановите файл из резервной копии",
-        f"the patient keys are unavailable: {en}. Restore the file from its backup",
+        _("the patient keys are unavailable: {reason}. Restore the file from its backup").format(
+            reason=message
+        ),
     )

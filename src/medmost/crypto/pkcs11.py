@@ -16,6 +16,8 @@ from pkcs11.util.ec import encode_ec_public_key, encode_ecdsa_signature
 
 from medmost.crypto.master_key import KeyUnavailable, ServiceKey, away, service_denied
 from medmost.crypto.signing_key import PublicKey
+from medmost.translation import gettext as _
+from medmost.translation import verbatim
 
 NONCE_BYTES, TAG_BITS = 12, 128
 _UNAVAILABLE_ERRORS: Final = (
@@ -87,15 +89,14 @@ class TokenKey(ServiceKey):
                 _rejected_pins.add((address.token, pin))
                 raise _wrong_pin(address) from error
             except _UNAVAILABLE_ERRORS as error:
-                raise away(f"нет устройства {address.token}", f"there is no token {address.token}") from error
+                raise away(_("there is no token {token}").format(token=address.token)) from error
             except pkcs11.NoSuchKey as error:
                 raise service_denied(
-                    f"на {address.token} нет ключа {address.key}",
-                    f"there is no key {address.key} on {address.token}",
+                    _("there is no key {key} on {token}").format(key=address.key, token=address.token)
                 ) from error
             except pkcs11.PKCS11Error as error:
                 detail = type(error).__name__ if type(error) is not pkcs11.PKCS11Error else str(error)
-                raise service_denied(f"{address.token}: {detail}", f"{address.token}: {detail}") from error
+                raise service_denied(verbatim(f"{address.token}: {detail}")) from error
 
 
 class TokenSigningKey:
@@ -115,7 +116,8 @@ class TokenSigningKey:
 
 
 def _wrong_pin(address: TokenAddress) -> KeyUnavailable:
-    ru = f"{address.token} не принимает PIN. Второй раз он не предъявляется: положите в файл верный"
     return service_denied(
-        ru, f"{address.token} rejected the PIN. It will not be retried: put the correct PIN in its file"
+        _("{token} rejected the PIN. It will not be retried: put the correct PIN in its file").format(
+            token=address.token
+        )
     )

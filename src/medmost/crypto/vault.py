@@ -12,6 +12,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from medmost.crypto.master_key import KeyUnavailable, ServiceKey, away, service_denied
 from medmost.crypto.signing_key import PublicKey, read_public
+from medmost.translation import gettext as _
 
 SECONDS: Final = 10.0
 SEALED: Final = "Vault is sealed"
@@ -82,21 +83,13 @@ class VaultKey(ServiceKey):
                 return payload["data"][member]
             message = " ".join("; ".join(payload["errors"]).split())
         except requests.Timeout as error:
-            raise away(
-                f"Vault молчит дольше {SECONDS:.0f} с", f"Vault did not respond within {SECONDS:.0f} s"
-            ) from error
+            raise away(_("Vault did not respond within {seconds:.0f} s").format(seconds=SECONDS)) from error
         except requests.exceptions.SSLError as error:
-            ru, en = (
-                "сертификату Vault нельзя верить, проверьте ca",
-                "Vault's certificate is not trusted, check ca",
-            )
-            raise away(ru, en) from error
+            raise away(_("Vault's certificate is not trusted, check ca")) from error
         except requests.ConnectionError as error:
-            raise away("до Vault не дозвониться", "Vault cannot be reached") from error
+            raise away(_("Vault cannot be reached")) from error
         except (requests.RequestException, LookupError, TypeError, ValueError) as error:
-            raise away(
-                "по этому адресу отвечает не Vault", "the server at this address is not Vault"
-            ) from error
+            raise away(_("the server at this address is not Vault")) from error
         self._raise_if_unavailable(response.status_code, message)
         raise ValueError(message)
 
@@ -104,14 +97,17 @@ class VaultKey(ServiceKey):
         """Raise `KeyUnavailable` for an error response, unless Vault only rejected the input."""
         key_path = f"{self.address.mount}/{self.address.key}"
         if message == SEALED:
-            raise away("Vault запечатан, распечатайте его", "Vault is sealed, unseal it")
+            raise away(_("Vault is sealed, unseal it"))
         if status == HTTPStatus.FORBIDDEN:
-            ru = f"Vault не принимает токен, или у него нет прав на {key_path}"
-            raise service_denied(ru, f"Vault rejected the token, or the token has no access to {key_path}")
+            raise service_denied(
+                _("Vault rejected the token, or the token has no access to {key_path}").format(
+                    key_path=key_path
+                )
+            )
         if status == HTTPStatus.NOT_FOUND or "key not found" in message:
-            raise service_denied(f"в Vault нет ключа {key_path}", f"there is no key {key_path} in Vault")
+            raise service_denied(_("there is no key {key_path} in Vault").format(key_path=key_path))
         if status != HTTPStatus.BAD_REQUEST:
-            raise away(f"Vault ответил кодом {status}", f"Vault responded with status {status}")
+            raise away(_("Vault responded with status {status}").format(status=status))
 
 
 class VaultSigningKey:
@@ -141,6 +137,5 @@ class VaultSigningKey:
     def _wrong_key_type(self) -> KeyUnavailable:
         name = self._vault.address.key
         return service_denied(
-            f"ключ {name} не подписывает: нужен тип ed25519 или ecdsa-p256",
-            f"the key {name} cannot sign: it must be of type ed25519 or ecdsa-p256",
+            _("the key {name} cannot sign: it must be of type ed25519 or ecdsa-p256").format(name=name)
         )

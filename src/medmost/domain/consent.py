@@ -9,6 +9,7 @@ import msgspec
 
 from medmost.domain.states import DescribedEnum
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.translation import gettext as _
 
 
 class Suspension(DescribedEnum):
@@ -16,40 +17,33 @@ class Suspension(DescribedEnum):
 
     POLICY_HELD = (
         "policy_held",
-        "полис в карантине или ждёт проверки личности",
-        "the policy is quarantined or awaits an identity check",
+        _("the policy is quarantined or awaits an identity check"),
     )
     IDENTITY_CHANGED = (
         "identity_changed",
-        "данные полиса расходятся с данными человека, давшего согласие",
-        "the policy no longer matches the person who consented",
+        _("the policy no longer matches the person who consented"),
     )
     OTHER_PERSON = (
         "other_person",
-        "под этим номером полиса был указан другой человек",
-        "the policy number has identified another person",
+        _("the policy number has identified another person"),
     )
-    POLICY_DELETED = ("policy_deleted", "полис удалён", "the policy was deleted")
-    DECEASED = ("deceased", "получены сведения о смерти пациента", "the patient's death was reported")
+    POLICY_DELETED = ("policy_deleted", _("the policy was deleted"))
+    DECEASED = ("deceased", _("the patient's death was reported"))
     REPRESENTATION_ENDED = (
         "representation_ended",
-        "согласие представителя больше не действует: нужно собственное согласие пациента",
-        "the representative's consent has ended, so the patient's own consent is required",
+        _("the representative's consent has ended, so the patient's own consent is required"),
     )
     UNDERAGE = (
         "underage",
-        "согласие дал ребёнок: нужно согласие законного представителя",
-        "a child gave the consent, so a legal representative's consent is required",
+        _("a child gave the consent, so a legal representative's consent is required"),
     )
     UNVERIFIED = (
         "unverified",
-        "до обновления номер полиса принадлежал разным людям: неизвестно, кто дал согласие",
-        "the policy number identified several people before the upgrade, and any may have consented",
+        _("the policy number identified several people before the upgrade, and any may have consented"),
     )
     UNCHECKED = (
         "unchecked",
-        "ждёт автоматической проверки после обновления",
-        "the link awaits its automatic check after the upgrade",
+        _("the link awaits its automatic check after the upgrade"),
     )
 
 

@@ -10,6 +10,7 @@ import msgspec
 
 from medmost.domain.record import Fields, Side
 from medmost.domain.values.normalize import amount, with_amounts
+from medmost.translation import Message, join, verbatim
 
 BUILTIN_KINDS = ("organization", "policy", "schedule", "slot", "visit", "result", "vaccination", "request")
 """The built-in kinds, in display order. A deployment can define additional kinds in its own files."""
@@ -106,16 +107,22 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     refusal_at: dict[str, Side] = {}
     """The side to which each entry of `refusal` applies. By default, an entry applies to both sides."""
 
-    titles: dict[str, tuple[str, str]] = {}
+    titles: dict[str, Message] = {}
     """Russian and English labels by field name. A field of a row has the key `list.field`."""
 
-    def title_of(self, path: str, lang: str) -> str:
+    @property
+    def title(self) -> Message:
+        return Message(self.title_ru, self.title_en)
+
+    def field_title(self, path: str) -> Message:
         """Return the label for a field path such as `history[0].at`, or the path if it has no label."""
-        name, language_index = _ROW.sub("", path), lang == "en"
+        name = _ROW.sub("", path)
         names = [name] if "." not in name else [name.partition(".")[0], name]
-        return (
-            ": ".join(self.titles[key][language_index] for key in names) if names[-1] in self.titles else path
-        )
+        return join(": ", (self.titles[key] for key in names)) if names[-1] in self.titles else verbatim(path)
+
+    def title_of(self, path: str, lang: str) -> str:
+        """Return `field_title` in one language."""
+        return self.field_title(path).text(lang)
 
     def write_back_fields(
         self, side: Side, remote_code: str, meaning: str | None

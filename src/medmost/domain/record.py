@@ -9,6 +9,8 @@ import msgspec
 
 from medmost.domain.brakes import FieldFlip
 from medmost.domain.states import FastStrEnum, Hold, Presence
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 Doc = dict[str, Any]
 """A record in a system's wire format, including the fields that medmost does not map."""
@@ -29,9 +31,9 @@ class Side(FastStrEnum):
 
 
 BOTH = (Side.GOSUSLUGI, Side.EMIAS)
-SYSTEM_NAMES: dict[str, tuple[str, str]] = {
-    Side.GOSUSLUGI: ("Госуслуги", "Gosuslugi"),
-    Side.EMIAS: ("ЕМИАС", "EMIAS"),
+SYSTEM_NAMES: dict[str, Message] = {
+    Side.GOSUSLUGI: _("Gosuslugi"),
+    Side.EMIAS: _("EMIAS"),
 }
 """Display names of the two systems, in Russian and English."""
 

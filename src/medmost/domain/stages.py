@@ -7,6 +7,8 @@ from enum import StrEnum
 
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
+from medmost.translation import EMPTY, Message
+from medmost.translation import gettext as _
 
 BUCKETS = 10_000
 
@@ -18,45 +20,41 @@ class Stage(StrEnum):
     ru: str
     en: str
 
-    def __new__(cls, value: str, share: int = 0, ru: str = "", en: str = "") -> Stage:
+    def __new__(cls, value: str, share: int = 0, description: Message = EMPTY) -> Stage:
         member = str.__new__(cls, value)
-        member._value_, member.share, member.ru, member.en = value, share, ru, en
+        member._value_, member.share = value, share
+        member.ru, member.en = description
         return member
 
     STOPPED = (
         "stopped",
         0,
-        "тип данных не читается и не пишется",
-        "the data type is neither read nor written",
+        _("the data type is neither read nor written"),
     )
     OBSERVE = (
         "observe",
         0,
-        "тип данных читается, записи соединяются в пары; ничего не пишется",
-        "the data type is read and its records are paired; nothing is written",
+        _("the data type is read and its records are paired; nothing is written"),
     )
     DOUBLE_ENTRY = (
         "double-entry",
         0,
-        "сотрудники вводят записи в обе системы, medmost сравнивает их со своим результатом",
-        "staff enter records in both systems, and medmost compares them with what it would have written",
+        _("staff enter records in both systems, and medmost compares them with what it would have written"),
     )
     SHADOW = (
         "shadow",
         0,
-        "medmost показывает, что записал бы, а операторы проверяют результат",
-        "medmost shows what it would write, and operators review it",
+        _("medmost shows what it would write, and operators review it"),
     )
-    ROLL_OUT_1 = ("roll-out:1", 1, "medmost пишет 1 %", "medmost writes 1 %")
-    ROLL_OUT_5 = ("roll-out:5", 5, "medmost пишет 5 %", "medmost writes 5 %")
-    ROLL_OUT_25 = ("roll-out:25", 25, "medmost пишет 25 %", "medmost writes 25 %")
+    ROLL_OUT_1 = ("roll-out:1", 1, _("medmost writes 1 %"))
+    ROLL_OUT_5 = ("roll-out:5", 5, _("medmost writes 5 %"))
+    ROLL_OUT_25 = ("roll-out:25", 25, _("medmost writes 25 %"))
     ROLL_OUT_100 = (
         "roll-out:100",
         100,
-        "medmost пишет всё: последний шаг перед `full`",
-        "medmost writes everything: the last step before `full`",
+        _("medmost writes everything: the last step before `full`"),
     )
-    FULL = ("full", 100, "medmost пишет всё", "medmost writes everything")
+    FULL = ("full", 100, _("medmost writes everything"))
 
     def writes(self, bucket: int) -> bool:
         """Return whether medmost writes the records in this bucket (see `bucket_of`)."""
@@ -95,9 +93,7 @@ def stage_named(name: str, kind: str) -> Stage:
     if name not in allowed:
         names = ", ".join(allowed)
         raise Fatal(
-            "MM-STAGE",
-            f"Нет такого этапа: {name}; есть {names}",
-            f"no such stage: {name}; expected one of {names}",
+            "MM-STAGE", _("no such stage: {name}; expected one of {names}").format(name=name, names=names)
         )
     return Stage(name)
 

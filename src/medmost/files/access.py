@@ -13,9 +13,9 @@ from typing import Any, Final
 
 from medmost.domain.errors import Fatal
 from medmost.domain.limits import MAX_DEPTH, MAX_FILE_BYTES, MB, is_too_deep, megabytes
+from medmost.translation import EMPTY, Message
+from medmost.translation import gettext as _
 
-Texts = tuple[str, str]
-"""A message in Russian and English."""
 SQLITE_SUFFIXES: Final = ("", "-wal", "-shm")
 """The suffixes of the files that form an SQLite database. All of them must be accessible."""
 
@@ -62,28 +62,22 @@ class _TomlTooDeep(tomllib.TOMLDecodeError):
         ValueError.__init__(self, f"nested more than {MAX_DEPTH} levels deep")
 
 
-def invalid_character_hint(text: str, *, tabs: bool = False) -> Texts:
+def invalid_character_hint(text: str, *, tabs: bool = False) -> Message:
     """Return a hint about an invisible or look-alike character in `text`, such as one pasted from Word.
 
     Both messages are empty if there is no such character. If `tabs` is true, tab indentation is also
     reported.
     """
     if any(space in text for space in "\u00a0\u2007\u202f"):
-        return (
-            "; в строке неразрывный пробел, как при копировании с веб-страницы: наберите пробелы заново",
-            "; the line has a no-break space, probably pasted from a web page: retype the spaces",
-        )
+        return _("; the line has a no-break space, probably pasted from a web page: retype the spaces")
     if tabs and any(line.lstrip(" ").startswith("\t") for line in text.splitlines()):
-        return "; отступ сделан табуляцией, нужны пробелы", "; the line is indented by a tab, use spaces"
+        return _("; the line is indented by a tab, use spaces")
     if any(quote in text for quote in "“”„‘’"):
-        return (
-            '; кавычки в строке типографские, нужны прямые: "',
-            '; the line has typographic quotes, use straight ones: "',
-        )
-    return "", ""
+        return _('; the line has typographic quotes, use straight ones: "')
+    return EMPTY
 
 
-def reason(path: Path, error: Exception, *, ours: bool = False) -> Texts:
+def reason(path: Path, error: Exception, *, ours: bool = False) -> Message:
     """Explain why a file cannot be used and how to fix it.
 
     Args:
@@ -92,23 +86,22 @@ def reason(path: Path, error: Exception, *, ours: bool = False) -> Texts:
     """
     error_number = error.errno if isinstance(error, OSError) else None
     if isinstance(error, FileTooLarge):
-        return (
-            f"{path}: файл больше допустимых {megabytes(error.max_bytes, 'ru')}",
-            f"{path} is larger than the limit of {megabytes(error.max_bytes)}",
+        return _("{path} is larger than the limit of {max_bytes}").format(
+            path=path, max_bytes=megabytes(error.max_bytes)
         )
     if error_number == errno.ENOSPC:
-        return f"{path}: на диске нет места", f"{path}: no space is left on the disk"
+        return _("{path}: no space is left on the disk").format(path=path)
     blocking_file = next((parent for parent in path.parents if os.path.isfile(parent)), None)  # noqa: PTH113  # must not raise for an inaccessible directory
     if blocking_file is not None or isinstance(error, FileExistsError | NotADirectoryError):
         file = blocking_file or path
-        return f"{file}: это файл, а нужна папка", f"{file} is a file, not a directory"
+        return _("{file} is a file, not a directory").format(file=file)
     if isinstance(error, IsADirectoryError) or (error_number is None and os.path.isdir(path)):  # noqa: PTH112  # same reason as above
-        return f"{path}: это папка, а нужен файл", f"{path} is a directory, not a file"
+        return _("{path} is a directory, not a file").format(path=path)
     if isinstance(error, FileNotFoundError):  # an inaccessible directory raises PermissionError instead
         missing = next((folder for folder in reversed(path.parents) if not folder.is_dir()), None)
         if missing is not None:
-            return f"{path}: папки {missing} нет", f"{path}: directory {missing} does not exist"
-        return f"файла {path} нет", f"file {path} does not exist"
+            return _("{path}: directory {missing} does not exist").format(path=path, missing=missing)
+        return _("file {path} does not exist").format(path=path)
     inaccessible = next(
         (
             blocker
@@ -120,12 +113,9 @@ def reason(path: Path, error: Exception, *, ours: bool = False) -> Texts:
     if inaccessible is not None:
         return _permission_message(inaccessible, ours=ours and inaccessible not in path.parent.parents)
     if not path.parent.is_dir():
-        return f"папки {path.parent} нет", f"directory {path.parent} does not exist"
+        return _("directory {parent} does not exist").format(parent=path.parent)
     cause = (error.strerror if isinstance(error, OSError) else None) or str(error)
-    return (
-        f"{path}: файл не читается или не записывается ({cause})",
-        f"{path} cannot be read or written ({cause})",
-    )
+    return _("{path} cannot be read or written ({cause})").format(path=path, cause=cause)
 
 
 def to_file_error(error: OSError) -> Fatal | None:
@@ -135,7 +125,7 @@ def to_file_error(error: OSError) -> Fatal | None:
         return None
     path = Path(os.fsdecode(name)).absolute()
     in_installation = any(_has_access(folder / "medmost.toml", os.F_OK) for folder in path.parents)
-    return Fatal("MM-CLI-FILE", *reason(path, error, ours=in_installation))
+    return Fatal("MM-CLI-FILE", reason(path, error, ours=in_installation))
 
 
 def inherit_owner(path: Path, like: Path | None = None) -> None:
@@ -186,25 +176,22 @@ def _has_access(path: Path, mode: int) -> bool:
     return os.access(path, mode, effective_ids=True)
 
 
-def _permission_message(path: Path, *, ours: bool) -> Texts:
+def _permission_message(path: Path, *, ours: bool) -> Message:
     """Return a message that names the owner, the current user and the command that fixes the problem."""
     if os.statvfs(path).f_flag & os.ST_RDONLY:
-        return f"{path}: диск открыт только для чтения", f"{path} is on a read-only file system"
+        return _("{path} is on a read-only file system").format(path=path)
     owner, user, quoted_path = _username(path.stat().st_uid), _username(os.geteuid()), shlex.quote(str(path))
     if owner == user:
-        return (
-            f"{path}: владельцу {owner} не хватает прав; дайте их: chmod u+rwX {quoted_path}",
-            f"{path}: its owner {owner} has insufficient permissions; grant them: chmod u+rwX {quoted_path}",
-        )
-    ru = (
-        f"{path} принадлежит пользователю {owner}, а команду выполняет {user}: "
-        f"выполните её от имени {owner} или "
+        return _(
+            "{path}: its owner {owner} has insufficient permissions; grant them: chmod u+rwX {quoted_path}"
+        ).format(path=path, owner=owner, quoted_path=quoted_path)
+    message = _("{path} belongs to {owner}, but {user} runs this command: run it as {owner}, or ").format(
+        path=path, owner=owner, user=user
     )
-    en = f"{path} belongs to {owner}, but {user} runs this command: run it as {owner}, or "
     if not ours:
-        return f"{ru}выберите другое место", f"{en}choose another location"
+        return _("{reason}choose another location").format(reason=message)
     chown_command = f"chown {'-R ' if path.is_dir() else ''}{user} {quoted_path}"
-    return f"{ru}смените владельца: {chown_command}", f"{en}change the owner: {chown_command}"
+    return _("{reason}change the owner: {chown_command}").format(reason=message, chown_command=chown_command)
 
 
 def _username(uid: int) -> str:

@@ -13,6 +13,7 @@ from typing import IO, Final
 
 from medmost.domain.limits import MAX_ROW_CHARACTERS, MAX_TABLE_ROWS, MB
 from medmost.files.table_errors import TableError, no_table, too_many_rows
+from medmost.translation import gettext as _
 
 Opener = Callable[[], IO[bytes]]
 """A function that opens the file at its start."""
@@ -112,8 +113,12 @@ class TextTable:
         with io.TextIOWrapper(self._open_file(), self._encoding, "replace", newline="") as file:
             for number, line in enumerate(iter(partial(file.readline, MAX_ROW_CHARACTERS + 1), ""), 1):
                 if len(line) > MAX_ROW_CHARACTERS:
-                    ru = f"строка длиннее {MAX_ROW_CHARACTERS} символов"
-                    raise TableError(ru, f"the line is longer than {MAX_ROW_CHARACTERS} characters", number)
+                    raise TableError(
+                        _("the line is longer than {max_row_characters} characters").format(
+                            max_row_characters=MAX_ROW_CHARACTERS
+                        ),
+                        number,
+                    )
                 yield _CONTROL.sub(" ", line)
 
     def rows(self, delimiter: str) -> Iterator[tuple[int, list[str]]]:
@@ -144,8 +149,7 @@ class TextTable:
             except csv.Error:
                 yield number, next(csv.reader([row_lines[0].rstrip("\r\n")], delimiter=delimiter), [])
             if read_again > _MAX_LINES_READ_AGAIN:
-                ru, en = "в файле слишком много незакрытых кавычек", "the file has too many unclosed quotes"
-                raise TableError(ru, en, number)
+                raise TableError(_("the file has too many unclosed quotes"), number)
             returned.extendleft(reversed(row_lines[1:]))
             number, read_again = number + 1, read_again + len(row_lines) - 1
             row_lines.clear()

@@ -20,6 +20,8 @@ from medmost.files.csv_stream import Opener, TextTable
 from medmost.files.csv_stream import decoded as decoded  # noqa: PLC0414  # public re-export
 from medmost.files.table_errors import TableError as TableError  # noqa: PLC0414  # public re-export
 from medmost.files.table_errors import too_many_columns
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 NameOf = Callable[[str], str | None]
 """A function that maps a column header to the caller's name for it, or to None if it is unknown."""
@@ -125,11 +127,7 @@ def stream_table(file: Path, name_of: NameOf, needed: Sequence[str], remark: str
     sheets = [sheet for sheet in sheets if sheet.lines]
     visible = [sheet for sheet in sheets if not sheet.hidden]
     if not visible:
-        ru, en = (
-            "таблица пуста: нет строки с названиями столбцов",
-            "the table is empty: no line of column names",
-        )
-        raise TableError(ru, en, 1)
+        raise TableError(_("the table is empty: no line of column names"), 1)
     best = max(visible, key=lambda sheet: _head(sheet.lines, name_of)[1])
     others = [sheet for sheet in sheets if workbook and sheet is not best]
     return msgspec.structs.replace(table_of(best, name_of, needed), other_sheets=others)
@@ -137,7 +135,7 @@ def stream_table(file: Path, name_of: NameOf, needed: Sequence[str], remark: str
 
 def table_of(sheet: Sheet, name_of: NameOf, needed: Sequence[str]) -> Table:
     """Return the table on a sheet. Raise `TableError` if a needed column is missing or repeated."""
-    position, _ = _head(sheet.lines, name_of)
+    position, __ = _head(sheet.lines, name_of)
     head = next(islice(sheet.lines, position, None))
     table = _table(head, Lines(lambda: islice(sheet.lines, position + 1, None)), name_of, needed)
     return msgspec.structs.replace(table, sheet=sheet.name)
@@ -167,20 +165,19 @@ def is_error_value(cell: str) -> bool:
     return _ERROR_VALUE.fullmatch(cell.strip()) is not None
 
 
-def corruption_of(code: str) -> tuple[str, str] | None:
+def corruption_of(code: str) -> Message | None:
     """Explain in Russian and English how a spreadsheet has corrupted a code. Return None if it has not."""
     if is_error_value(code):
-        return f"«{code}» — ошибка формулы, а не код", f'"{code}" is a formula error, not a code'
-    for pattern, ru, en in (
-        (_DATE, "превратила код в дату", "converted the code to the date"),
-        (_EXPONENT, "сократила код до", "shortened the code to"),
-        (_DIGIT_GROUPS, "разделила код на разряды:", "added thousands separators to the code"),
+        return _('"{code}" is a formula error, not a code').format(code=code)
+    for pattern, message in (
+        (_DATE, _("converted the code to the date")),
+        (_EXPONENT, _("shortened the code to")),
+        (_DIGIT_GROUPS, _("added thousands separators to the code")),
     ):
         if pattern.fullmatch(code.strip()):
-            return (
-                f"электронная таблица {ru} «{code}»; задайте столбцу текстовый формат и введите код заново",
-                f'a spreadsheet has {en} "{code}"; format the column as text and enter the code again',
-            )
+            return _(
+                'a spreadsheet has {reason} "{code}"; format the column as text and enter the code again'
+            ).format(reason=message, code=code)
     return None
 
 
@@ -211,11 +208,10 @@ def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[
             duplicates = ", ".join(
                 f"«{cell.strip()}»" for cell, other in zip(head.cells, names, strict=True) if other == name
             )
-            ru, en = (
-                f"столбец {name} повторён: {duplicates}",
-                f"the column {name} is there twice: {duplicates}",
+            raise TableError(
+                _("the column {name} is there twice: {duplicates}").format(name=name, duplicates=duplicates),
+                head.number,
             )
-            raise TableError(ru, en, head.number)
     unknown = [
         cell.strip()[:_MAX_HEADER_CHARACTERS]
         for cell, name in zip(head.cells, names, strict=True)
@@ -224,7 +220,7 @@ def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[
     for name in needed:
         if name not in names:
             others = f" ({', '.join(unknown)[:200]}?)" if unknown else ""
-            raise TableError(f"нет столбца {name}{others}", f"no column {name}{others}", head.number)
+            raise TableError(_("no column {name}{others}").format(name=name, others=others), head.number)
     return Table(
         head=head,
         columns={name: place for place, name in enumerate(names) if name is not None},
@@ -289,8 +285,7 @@ def _sheets(open_file: Opener) -> list[Sheet]:
             if info.typ == SheetTypeEnum.WorkSheet
         ]
     except (CalamineError, BadZipFile, LxmlError, zlib.error, EOFError, RuntimeError, ValueError) as error:
-        ru = "книга не читается: сохраните её как .xlsx без пароля"
-        raise TableError(ru, "the workbook cannot be read: save it as .xlsx without a password") from error
+        raise TableError(_("the workbook cannot be read: save it as .xlsx without a password")) from error
 
 
 def _text(cell: Any) -> str:

@@ -17,18 +17,20 @@ from msgspec.structs import FieldInfo
 
 from medmost.domain.errors import Fatal
 from medmost.files.yaml_source import YamlSource
+from medmost.translation import EMPTY, Message, join, verbatim
+from medmost.translation import gettext as _
 
 T = TypeVar("T", bound=msgspec.Struct)
 Path = tuple[str | int, ...]
 """The location of a value, as a sequence of mapping keys and list indexes."""
-_TYPE_NAMES: dict[Any, tuple[str, str]] = {
-    str: ("текст", "text"),
-    int: ("целое число", "an integer"),
-    float: ("дробное число", "a decimal number"),
-    bool: ("true / false", "true / false"),
-    list: ("список", "a list"),
-    dict: ("слова со значениями", "a mapping"),
-    NoneType: ("пусто", "nothing"),
+_TYPE_NAMES: dict[Any, Message] = {
+    str: _("text"),
+    int: _("an integer"),
+    float: _("a decimal number"),
+    bool: verbatim("true / false"),
+    list: _("a list"),
+    dict: _("a mapping"),
+    NoneType: _("nothing"),
 }
 
 
@@ -117,10 +119,10 @@ def unwrap_type(kind: Any, value: Any = None) -> Any:
     return choices[0] if len(choices) == 1 else kind
 
 
-def suggest_spelling(word: str, allowed: Iterable[str]) -> tuple[str, str]:
+def suggest_spelling(word: str, allowed: Iterable[str]) -> Message:
     """Return a spelling suggestion in both languages, or empty strings if no allowed value is similar."""
     matches = get_close_matches(word, list(allowed), 1)
-    return (f", может быть, «{matches[0]}»?", f', perhaps "{matches[0]}"?') if matches else ("", "")
+    return _(', perhaps "{suggestion}"?').format(suggestion=matches[0]) if matches else EMPTY
 
 
 def values_of(kind: Any) -> list[str]:
@@ -137,14 +139,17 @@ def validate_file(located: YamlSource, root: type[T]) -> T:
         return msgspec.convert(located.plain, root)
     except msgspec.ValidationError as error:
         errors = [_to_error(located, misfit) for misfit in find_violations(located.plain, root)]
-        ru, en = f"не по правилам языка: {error}", str(error)
-        raise combine_errors(errors or [located.wrong(located.codes.rule, 1, "", ru, en)]) from None
+        message = _library_error(error)
+        raise combine_errors(errors or [located.wrong(located.codes.rule, 1, "", message)]) from None
+
+
+def _library_error(error: msgspec.ValidationError) -> Message:
+    return _("{error}").format(error=str(error))
 
 
 def combine_errors(errors: Sequence[Fatal]) -> Fatal:
     """Combine several errors into one, with one message per line."""
-    unique = {error.ru: error.en for error in errors}
-    return Fatal(errors[0].code, "\n".join(unique), "\n".join(unique.values()))
+    return Fatal(errors[0].code, join("\n", {error.ru: error for error in errors}.values()))
 
 
 def _to_error(located: YamlSource, misfit: SchemaViolation) -> Fatal:
@@ -152,47 +157,44 @@ def _to_error(located: YamlSource, misfit: SchemaViolation) -> Fatal:
     field = _field_at(located.plain, misfit.path)
     if misfit.what == "unknown":
         allowed = sorted(fields_of(misfit.kind))
-        ru, en = suggest_spelling(str(key), allowed)
+        message = suggest_spelling(str(key), allowed)
         return located.wrong(
             located.codes.word,
             located.line_of_key(_format_path(parent_path), str(key)),
             field,
-            f"незнакомое слово «{key}»{ru}; допустимо: {', '.join(allowed)}",
-            f'unknown keyword "{key}"{en}; allowed: {", ".join(allowed)}',
+            _('unknown keyword "{key}"{reason}; allowed: {allowed}').format(
+                key=key, reason=message, allowed=", ".join(allowed)
+            ),
         )
     if misfit.what == "missing":
-        ru, en = f"нет обязательного слова «{key}»", f'the keyword "{key}" is missing'
-        return located.wrong(located.codes.rule, located.line(_format_path(parent_path)), field, ru, en)
-    ru, en = _explain_value(misfit)
-    return located.wrong(located.codes.rule, located.line(_format_path(misfit.path)), field, ru, en)
+        message = _('the keyword "{key}" is missing').format(key=key)
+        return located.wrong(located.codes.rule, located.line(_format_path(parent_path)), field, message)
+    message = _explain_value(misfit)
+    return located.wrong(located.codes.rule, located.line(_format_path(misfit.path)), field, message)
 
 
-def _explain_value(misfit: SchemaViolation) -> tuple[str, str]:
+def _explain_value(misfit: SchemaViolation) -> Message:
     """Explain why a value is invalid, in Russian and English."""
     kind, value = unwrap_type(misfit.kind), misfit.value
     if isinstance(value, list) and misfit.path[-3:-2] == ("codes",):
-        return (
-            "несколько значений одного кода: укажите, какое пишется, например {writes: A, reads: [B]}",
-            "several values of one code: declare the one that is written, e.g. {writes: A, reads: [B]}",
-        )
+        return _("several values of one code: declare the one that is written, e.g. {writes: A, reads: [B]}")
     if isinstance(value, str) and (allowed := values_of(kind)):
-        ru, en = suggest_spelling(value, allowed)
+        message = suggest_spelling(value, allowed)
         choices = ", ".join(allowed)
-        return (
-            f"незнакомое значение «{value}»{ru}; допустимо: {choices}",
-            f'unknown value "{value}"{en}; allowed: {choices}',
+        return _('unknown value "{value}"{reason}; allowed: {choices}').format(
+            value=value, reason=message, choices=choices
         )
     expected = [_TYPE_NAMES[plain_type] for plain_type in _plain_types(misfit.kind)]
     actual = _TYPE_NAMES[type(value)]
     if actual not in expected:
-        ru, en = " или ".join(names[0] for names in expected), " or ".join(names[1] for names in expected)
-        return f"допустимо: {ru}, а стоит: {actual[0]}", f"allowed: {en}, found: {actual[1]}"
+        message = join(_(" or "), expected)
+        return _("allowed: {reason}, found: {actual}").format(reason=message, actual=actual)
     if value == "":
-        return "текст не может быть пустым", "the text must not be empty"
+        return _("the text must not be empty")
     try:
         msgspec.convert(value, misfit.kind)
     except msgspec.ValidationError as error:
-        return f"не по правилам языка: {error}", str(error)
+        return _library_error(error)
     raise AssertionError("a value reported as invalid passed validation")
 
 

@@ -26,6 +26,7 @@ from medmost.domain.limits import (
     megabytes,
 )
 from medmost.files.table_errors import TableError, too_many_columns, too_many_rows
+from medmost.translation import gettext as _
 
 _CELL_NAME: Final = re.compile(r"([A-Za-z]{1,7})(\d{1,12})")
 Attributes = Mapping[str, str]
@@ -93,8 +94,9 @@ def _check_unpacked_size(archive: zipfile.ZipFile) -> None:
 
 def _too_large() -> TableError:
     return TableError(
-        f"после распаковки книга больше {megabytes(MAX_TABLE_BYTES, 'ru')}: разделите её на части",
-        f"the unpacked workbook is larger than {megabytes(MAX_TABLE_BYTES)}: split it into parts",
+        _("the unpacked workbook is larger than {max_table_bytes}: split it into parts").format(
+            max_table_bytes=megabytes(MAX_TABLE_BYTES)
+        )
     )
 
 
@@ -120,10 +122,10 @@ class _Size:
         if self._earlier_cells + self._rows * self._columns > MAX_WORKBOOK_CELLS:
             extent = f"{self._rows} × {self._columns}"
             raise TableError(
-                f"в книге больше {MAX_WORKBOOK_CELLS} ячеек вместе с пустыми (лист {extent}): "
-                "удалите значения далеко за пределами таблицы или сохраните её как CSV",
-                f"the workbook has more than {MAX_WORKBOOK_CELLS} cells, including empty ones (a sheet is "
-                f"{extent}): delete the values far outside the table, or save it as CSV",
+                _(
+                    "the workbook has more than {max_workbook_cells} cells, including empty ones (a sheet "
+                    "is {extent}): delete the values far outside the table, or save it as CSV"
+                ).format(max_workbook_cells=MAX_WORKBOOK_CELLS, extent=extent)
             )
 
     def add_text(self, characters: int) -> None:

@@ -12,6 +12,8 @@ from yaml import MappingNode, MarkedYAMLError, Node, ScalarNode, SequenceNode, Y
 from medmost.domain.errors import Fatal
 from medmost.domain.limits import MAX_FILE_BYTES, MAX_YAML_DEPTH, MAX_YAML_VALUES, megabytes
 from medmost.files.access import invalid_character_hint, read_limited_text, reason
+from medmost.translation import EMPTY, Message, pgettext
+from medmost.translation import gettext as _
 
 _STEP = re.compile(r"\.([^.\[\]]+)|\[(\d+)\]|\[\.\.\.\]")
 _TAG = "tag:yaml.org,2002:"
@@ -44,11 +46,13 @@ class FileCodes(NamedTuple):
     syntax: str
     word: str
     rule: str
-    subject: tuple[str, str]
+    subject: Message
 
 
-KIND_FILE = FileCodes("MM-MAP-SYNTAX", "MM-MAP-WORD", "MM-MAP-RULE", ("типа данных", "kind"))
-SYSTEM_FILE = FileCodes("MM-SYSTEM-SYNTAX", "MM-SYSTEM-WORD", "MM-SYSTEM-RULE", ("системы", "system"))
+KIND_FILE = FileCodes("MM-MAP-SYNTAX", "MM-MAP-WORD", "MM-MAP-RULE", _("kind"))
+SYSTEM_FILE = FileCodes(
+    "MM-SYSTEM-SYNTAX", "MM-SYSTEM-WORD", "MM-SYSTEM-RULE", pgettext("yaml source", "system")
+)
 
 
 class Line(int):
@@ -104,19 +108,20 @@ class YamlSource:
         for name, index in _STEP.findall(path):
             node = _child_node(node, name, index) or node
         if isinstance(node, MappingNode):
-            for key_node, _ in node.value:
+            for key_node, __ in node.value:
                 if key_node.value == key:
                     return Line(key_node.start_mark.line + 1, self.path)
         return Line(node.start_mark.line + 1, self.path)
 
-    def wrong(self, code: str, line: int, field: str, ru: str, en: str) -> Fatal:
+    def wrong(self, code: str, line: int, field: str, message: Message) -> Fatal:
         """Return an error whose message is prefixed with the file, line and field."""
         file = line.file if isinstance(line, Line) else self.path
-        field_ru, field_en = (f", поле {field}", f", field {field}") if field else ("", "")
+        field_text = _(", field {field}").format(field=field) if field else EMPTY
         return Fatal(
             code,
-            f"{file}, строка {line:d}{field_ru}: {ru}",
-            f"{file}, line {line:d}{field_en}: {en}",
+            _("{file}, line {line:d}{field}: {reason}").format(
+                file=file, line=line, field=field_text, reason=message
+            ),
         )
 
     def _compose(self, path: Path) -> Node:
@@ -128,25 +133,24 @@ class YamlSource:
         except MarkedYAMLError as error:
             mark = error.problem_mark or error.context_mark
             line = mark.line + 1 if mark else 1
-            ru, en = invalid_character_hint("\n".join(text.splitlines()[max(0, line - 2) : line]), tabs=True)
+            message = invalid_character_hint("\n".join(text.splitlines()[max(0, line - 2) : line]), tabs=True)
             raise self.wrong(
                 self.codes.syntax,
                 line,
                 "",
-                f"это не YAML: {error.problem}{ru}",
-                f"this is not YAML: {error.problem}{en}",
+                _("this is not YAML: {problem}{reason}").format(problem=error.problem, reason=message),
             ) from None
         except OSError as error:
-            raise self.wrong(self.codes.syntax, 1, "", *reason(path, error, ours=True)) from None
+            raise self.wrong(self.codes.syntax, 1, "", reason(path, error, ours=True)) from None
         except (UnicodeDecodeError, YAMLError) as error:
             kind = type(error).__name__
             raise self.wrong(
-                self.codes.syntax, 1, "", f"файл не читается ({kind})", f"the file cannot be read ({kind})"
+                self.codes.syntax, 1, "", _("the file cannot be read ({kind})").format(kind=kind)
             ) from None
         if not isinstance(node, MappingNode):
-            ru, en = self.codes.subject
+            message = self.codes.subject
             raise self.wrong(
-                self.codes.syntax, 1, "", f"в файле нет описания {ru}", f"the file describes no {en}"
+                self.codes.syntax, 1, "", _("the file describes no {reason}").format(reason=message)
             )
         return node
 
@@ -165,16 +169,17 @@ class YamlSource:
         if depth > MAX_YAML_DEPTH:
             raise self._error_at(
                 node,
-                f"вложено слишком глубоко (больше {MAX_YAML_DEPTH} уровней)",
-                f"nested too deeply (more than {MAX_YAML_DEPTH} levels)",
+                _("nested too deeply (more than {max_yaml_depth} levels)").format(
+                    max_yaml_depth=MAX_YAML_DEPTH
+                ),
             )
         if count > MAX_YAML_VALUES:
             raise self._error_at(
                 node,
-                f"в файле больше {MAX_YAML_VALUES} значений: "
-                "длинному словарю кодов место в kinds/crosswalks/",
-                f"the file has more than {MAX_YAML_VALUES} values: "
-                "a long table of codes belongs in kinds/crosswalks/",
+                _(
+                    "the file has more than {max_yaml_values} values: "
+                    "a long table of codes belongs in kinds/crosswalks/"
+                ).format(max_yaml_values=MAX_YAML_VALUES),
             )
 
     def _plain(self, node: Node, depth: int = 0) -> Any:
@@ -188,15 +193,14 @@ class YamlSource:
         plain: dict[str, Any] = {}
         for key_node, child in node.value:
             if not isinstance(key_node, ScalarNode):
-                raise self._error_at(key_node, "ключ должен быть словом", "a key must be a scalar")
+                raise self._error_at(key_node, _("a key must be a scalar"))
             name = self._text(key_node)
             if name in plain:
                 raise self.wrong(
                     self.codes.syntax,
                     key_node.start_mark.line + 1,
                     "",
-                    f"ключ «{name}» повторён",
-                    f'the key "{name}" is defined twice',
+                    _('the key "{name}" is defined twice').format(name=name),
                 )
             plain[name] = self._plain(child, depth + 1)
         return plain
@@ -206,8 +210,9 @@ class YamlSource:
         if self._characters > MAX_FILE_BYTES:
             raise self._error_at(
                 node,
-                f"после подстановки псевдонимов файл больше {megabytes(MAX_FILE_BYTES, 'ru')}",
-                f"the file is larger than {megabytes(MAX_FILE_BYTES)} after its aliases are expanded",
+                _("the file is larger than {max_file_bytes} after its aliases are expanded").format(
+                    max_file_bytes=megabytes(MAX_FILE_BYTES)
+                ),
             )
         return str(node.value)
 
@@ -222,15 +227,11 @@ class YamlSource:
         if tag == "float" and _FLOAT.fullmatch(text):
             return float(text)
         if tag in {"int", "float"}:  # conversion would change the spelling of 007, 1e3 or 0x1F
-            raise self._error_at(
-                node,
-                f"число «{text[:100]}»: возьмите в кавычки",
-                f'the number "{text[:100]}": put it in quotes',
-            )
+            raise self._error_at(node, _('the number "{text}": put it in quotes').format(text=text[:100]))
         return text
 
-    def _error_at(self, node: Node | yaml.Event, ru: str, en: str) -> Fatal:
-        return self.wrong(self.codes.syntax, node.start_mark.line + 1, "", ru, en)
+    def _error_at(self, node: Node | yaml.Event, message: Message) -> Fatal:
+        return self.wrong(self.codes.syntax, node.start_mark.line + 1, "", message)
 
 
 def _child_node(node: Node, key: str, index: str) -> Node | None:

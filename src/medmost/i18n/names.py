@@ -9,29 +9,36 @@ from typing import Final, Literal
 
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 Lang = Literal["ru", "en"]
-Titles = Mapping[str, tuple[str, str]]
+Titles = Mapping[str, Message]
 """A mapping from a kind's name to its Russian and English titles."""
 _KINDS: Final = {
-    "policy": ("Полисы", "Policies"),
-    "organization": ("Организации", "Organizations"),
-    "schedule": ("Расписания", "Schedules"),
-    "slot": ("Талоны", "Slots"),
-    "visit": ("Записи на приём", "Visits"),
-    "result": ("Результаты исследований", "Results"),
-    "vaccination": ("Прививки", "Vaccinations"),
-    "request": ("Заявления", "Requests"),
+    "policy": _("Policies"),
+    "organization": _("Organizations"),
+    "schedule": _("Schedules"),
+    "slot": _("Slots"),
+    "visit": _("Visits"),
+    "result": _("Results"),
+    "vaccination": _("Vaccinations"),
+    "request": _("Requests"),
 }
 
 
 def system_name(system: str, lang: Lang) -> str:
-    return SYSTEM_NAMES.get(system, (system, system))[lang == "en"]
+    return SYSTEM_NAMES.get(system, verbatim(system)).text(lang)
+
+
+def kind_label(kind: str, titles: Titles = MappingProxyType({})) -> Message:
+    """Return the plural title of a built-in kind, or a custom kind's title from `titles`."""
+    return _KINDS.get(kind) or titles.get(kind) or verbatim(kind)
 
 
 def kind_name(kind: str, lang: Lang, titles: Titles = MappingProxyType({})) -> str:
-    """Return the plural title of a built-in kind, or a custom kind's title from `titles`."""
-    return (_KINDS.get(kind) or titles.get(kind) or (kind, kind))[lang == "en"]
+    """Return `kind_label` in one language."""
+    return kind_label(kind, titles).text(lang)
 
 
 def format_moment(at: datetime, lang: Lang) -> str:
@@ -42,7 +49,7 @@ def format_moment(at: datetime, lang: Lang) -> str:
 
 def duration(seconds: float, lang: Lang) -> str:
     """Format a duration using its two largest units, as in `2 мин 4 с`, `3 ч 12 мин` or `5 дн 1 ч`."""
-    units = ("дн", "ч", "мин", "с") if lang == "ru" else ("d", "h", "min", "s")
+    units = (_("{number} d"), _("{number} h"), _("{number} min"), _("{number} s"))
     remaining = max(0, round(seconds))
     parts = []
     for size, unit in zip((86400, 3600, 60, 1), units, strict=True):
@@ -50,7 +57,9 @@ def duration(seconds: float, lang: Lang) -> str:
         parts.append((number, unit))
     while len(parts) > 1 and parts[0][0] == 0:
         parts.pop(0)
-    return " ".join(f"{number} {unit}" for number, unit in parts[:2] if number or len(parts) == 1)
+    return " ".join(
+        unit.text(lang).format(number=number) for number, unit in parts[:2] if number or len(parts) == 1
+    )
 
 
 def parse(text: str | None) -> datetime | None:

@@ -11,19 +11,20 @@ from collections.abc import Iterator, Mapping
 from typing import Any, TypeVar
 
 from medmost.domain.record import SYSTEM_NAMES, Side
+from medmost.translation import Message
 
-_DEFAULT_TITLES: dict[str, tuple[str, str]] = dict(SYSTEM_NAMES)
+_DEFAULT_TITLES: dict[str, Message] = dict(SYSTEM_NAMES)
 _RUSSIAN = {Side.GOSUSLUGI: re.compile(r"\bГосуслуг(?:и|ах|ами|ам)?\b"), Side.EMIAS: re.compile(r"\bЕМИАС\b")}
 _ENGLISH = {Side.GOSUSLUGI: re.compile(r"\bGosuslugi\b"), Side.EMIAS: re.compile(r"\bEMIAS\b('(?!\w))?")}
 Text = TypeVar("Text", bound=str | tuple[str, str])
 
 
-def set_system_titles(titles: Mapping[Side, tuple[str, str]]) -> None:
+def set_system_titles(titles: Mapping[Side, Message]) -> None:
     """Set the Russian and English titles of the systems. A side that is omitted gets its default title."""
     SYSTEM_NAMES.update(_DEFAULT_TITLES | dict(titles))
 
 
-def custom_title(side: str) -> tuple[str, str] | None:
+def custom_title(side: str) -> Message | None:
     """Return the custom title of a side, or None if it has the default title."""
     return None if SYSTEM_NAMES[side] == _DEFAULT_TITLES[side] else SYSTEM_NAMES[side]
 

@@ -15,6 +15,8 @@ from medmost.domain.record import Side
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.formats import LENSES
 from medmost.mapping.language import CodeRule, FieldRule, Forms, KindRule, RowField, Wire
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 Rule = TypeVar("Rule", bound=RowField)
 
@@ -65,7 +67,7 @@ def amended(mapping: KindMapping, amendments: Sequence[Amendment]) -> KindMappin
 
 
 def _apply(rule: KindRule, amendment: Amendment) -> KindRule:
-    name, _, row = amendment.field.partition("[].")
+    name, __, row = amendment.field.partition("[].")
     fields = list(rule.fields)
     for number, field in enumerate(fields):
         if field.name != name:
@@ -79,7 +81,7 @@ def _apply(rule: KindRule, amendment: Amendment) -> KindRule:
         if any(inner.name == row for inner in rows):
             fields[number] = msgspec.structs.replace(field, rows=rows)
             return msgspec.structs.replace(rule, fields=tuple(fields))
-    raise _amendment_error(f"поля {amendment.field} нет", f"there is no field {amendment.field}")
+    raise _amendment_error(_("there is no field {field}").format(field=amendment.field))
 
 
 def _apply_to_field(field: Rule, amendment: Amendment) -> Rule:
@@ -90,16 +92,14 @@ def _apply_to_field(field: Rule, amendment: Amendment) -> Rule:
 
 def _with_code(field: Rule, amendment: Amendment) -> Rule:
     if not field.codes:
-        raise _amendment_error(
-            f"у поля {amendment.field} нет словаря", f"the field {amendment.field} has no dictionary"
-        )
+        raise _amendment_error(_("the field {field} has no dictionary").format(field=amendment.field))
     current_code, target_code = (
         code_of(field, amendment.side, amendment.value),
         code_of(field, amendment.side.other, amendment.means),
     )
     if current_code is not None and current_code != target_code:
         raise _amendment_error(
-            f"«{amendment.value}» уже значит другое", f'"{amendment.value}" means something else already'
+            _('"{amendment}" means something else already').format(amendment=amendment.value)
         )
     if current_code is not None and amendment.value in map(
         str, field.codes[current_code].wire(amendment.side)
@@ -130,9 +130,7 @@ def _with_another_value(field: Rule, amendment: Amendment, code: str) -> Rule:
 
 def _with_new_code(field: Rule, amendment: Amendment) -> Rule:
     if not amendment.means.strip():
-        raise _amendment_error(
-            f"не сказано, что значит «{amendment.value}»", f'it is not said what "{amendment.value}" means'
-        )
+        raise _amendment_error(_('it is not said what "{amendment}" means').format(amendment=amendment.value))
     wire: Any = {
         amendment.side.value: _wire_value(field, amendment.side, amendment.value),
         amendment.side.other.value: _wire_value(field, amendment.side.other, amendment.means),
@@ -162,9 +160,7 @@ def _code_name(value: str, field: RowField) -> str:
 def _order_with(field: FieldRule, code: str, before: str | None) -> dict[str, tuple[str, ...]]:
     """Return the state order with `code` inserted between `before` and the states that follow it."""
     if before is None:
-        raise _amendment_error(
-            "не сказано, после какого состояния идёт новое", "it is not said what the new state follows"
-        )
+        raise _amendment_error(_("it is not said what the new state follows"))
     onward = field.order.get(before, ())
     order = {
         state: (*later, code) if state == before or before in later else later
@@ -176,7 +172,7 @@ def _order_with(field: FieldRule, code: str, before: str | None) -> dict[str, tu
 def _with_path(field: Rule, amendment: Amendment) -> Rule:
     place = field.place(amendment.side)
     if place is None:
-        raise _amendment_error(f"поля {field.name} там нет", f"there is no field {field.name} there")
+        raise _amendment_error(_("there is no field {field} there").format(field=field.name))
     if place.at == amendment.value:
         return field
     also = tuple(at for at in (place.at, *place.also) if at != amendment.value)
@@ -187,14 +183,10 @@ def _with_path(field: Rule, amendment: Amendment) -> Rule:
 def _with_format(field: Rule, amendment: Amendment) -> Rule:
     place = field.place(amendment.side)
     if place is None or amendment.value not in LENSES:
-        raise _amendment_error(f"формата {amendment.value} нет", f"there is no format {amendment.value}")
+        raise _amendment_error(_("there is no format {amendment}").format(amendment=amendment.value))
     changed: Any = {amendment.side.value: msgspec.structs.replace(place, form=amendment.value)}
     return msgspec.structs.replace(field, **changed)
 
 
-def _amendment_error(ru: str, en: str) -> Fatal:
-    return Fatal(
-        "MM-MAP-AMEND",
-        f"Недопустимое изменение сопоставления полей: {ru}",
-        f"invalid change to the field mapping: {en}",
-    )
+def _amendment_error(message: Message) -> Fatal:
+    return Fatal("MM-MAP-AMEND", _("invalid change to the field mapping: {reason}").format(reason=message))

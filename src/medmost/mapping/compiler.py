@@ -28,6 +28,8 @@ from medmost.mapping.formats import LENSES, Lens, dictionary, unchanged, with_em
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
 from medmost.mapping.lists import Last, ListPlan, append_rows, read_list, replace_list
 from medmost.mapping.value_errors import BadValue, missing, no_record
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 Reader = Callable[[Doc], Reading]
 """A function that returns the canonical fields of a JSON object and a problem for each invalid field."""
@@ -129,14 +131,14 @@ class KindMapping:
         Raises Fatal MM-MAP-VALUE if the value is invalid for the field.
         """
         rule = next(rule for rule in self.rule.fields if rule.name == name)
-        hints: list[tuple[str, str]] = []
+        hints: list[Message] = []
         for lens in filter(None, (lens_of(rule, side) for side in BOTH)):
             try:
                 return lens.read(_normalize_input(text, lens))
             except BadValue as unfit:
                 hints.append(_input_hint(lens, unfit))
-        ru, en = hints[0] if hints else ("список меняют в самой системе", "a list is changed in its system")
-        raise Fatal("MM-MAP-VALUE", f"«{rule.title.ru}»: {ru}", f"{rule.title.en}: {en}")
+        message = hints[0] if hints else _("a list is changed in its system")
+        raise Fatal("MM-MAP-VALUE", _("{title}: {reason}").format(title=rule.title, reason=message))
 
     def source(self, side: Side) -> str:
         """Return the generated Python source of a side's reader and writer."""
@@ -155,22 +157,18 @@ def _normalize_input(text: str, lens: Lens) -> str:
     return text if day is None else str(lens.write(day.isoformat()))
 
 
-def _input_hint(lens: Lens, error: BadValue) -> tuple[str, str]:
+def _input_hint(lens: Lens, error: BadValue) -> Message:
     """Return a hint about valid input, in Russian and English."""
     if lens.canon == "code":
-        return f"выберите одно из значений: {error.allowed}", f"choose one of the values: {error.allowed}"
+        return _("choose one of the values: {allowed}").format(allowed=error.allowed)
     if error.args[0] == "range" and lens.canon in ("date", "time", "moment", "instant"):
-        return "такого дня или времени нет", "there is no such day or time"
-    return f"значение не подходит, нужно: {lens.ru}", f"the value does not fit, wanted: {lens.en}"
+        return _("there is no such day or time")
+    return _("the value does not fit, wanted: {lens}").format(lens=lens.description)
 
 
-def _titles(rule: KindRule) -> dict[str, tuple[str, str]]:
-    fields = {field.name: (field.title.ru, field.title.en) for field in rule.fields}
-    rows = {
-        f"{field.name}.{row.name}": (row.title.ru, row.title.en)
-        for field in rule.fields
-        for row in field.rows
-    }
+def _titles(rule: KindRule) -> dict[str, Message]:
+    fields = {field.name: Message.of(field.title) for field in rule.fields}
+    rows = {f"{field.name}.{row.name}": Message.of(row.title) for field in rule.fields for row in field.rows}
     return fields | rows
 
 
@@ -233,7 +231,7 @@ def lens_of(field: RowField, side: Side) -> Lens | None:
         return None
     if field.codes:
         wire = {code: rule.wire(side) for code, rule in field.codes.items()}
-        return dictionary(wire, "по словарю", "by dictionary")
+        return dictionary(wire, _("by dictionary"))
     return _format_of(place.form, field.words, field.empty) if place.form is not None else None
 
 
@@ -359,7 +357,7 @@ def list_reader(plan: ListPlan, *, required: bool) -> FieldReader:
 
 
 def _list_plan(field: FieldRule, place: Place, side: Side) -> ListPlan:
-    read, write, _ = _compile(field.rows, side)
+    read, write, __ = _compile(field.rows, side)
     by_name = {row.name: row for row in field.rows}
     last = []
     for name, at in place.last.items():

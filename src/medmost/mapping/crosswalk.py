@@ -22,6 +22,8 @@ from medmost.files.access import reason
 from medmost.files.spreadsheets import Line, Table, TableError, corruption_of, plain_name, read_table
 from medmost.files.yaml_source import YamlSource
 from medmost.mapping.language import CodeRule, FieldRule, Forms, KindRule, RowField, Wire
+from medmost.translation import EMPTY, Message, verbatim
+from medmost.translation import gettext as _
 
 OURS = Path(__file__).parent / "crosswalks"
 SIDES = ("gosuslugi", "emias")
@@ -66,15 +68,16 @@ def read_crosswalk(path: Path) -> Crosswalk:
     try:
         table = read_table(path, _column, ("code", *SIDES), remark="#")
     except OSError as error:
-        raise _table_error(path, 1, *reason(path, error, ours=True)) from error
+        raise _table_error(path, 1, reason(path, error, ours=True)) from error
     except TableError as error:
-        raise Fatal("MM-MAP-CROSSWALK", f"{path}, {error.ru}", f"{path}, {error.en}") from error
+        raise Fatal("MM-MAP-CROSSWALK", verbatim("{path}, {error}").format(path=path, error=error)) from error
     for header in table.unknown:  # extra columns are allowed, but a misspelled header would lose data
         if close := get_close_matches(plain_name(header), _HEADERS, 1, 0.8):
             name = _HEADERS[close[0]]
-            ru = f"столбец «{header}» — это {name}? Назовите его так или уберите"
             raise _table_error(
-                path, table.head.number, ru, f'is the column "{header}" {name}? Rename or remove it'
+                path,
+                table.head.number,
+                _('is the column "{header}" {name}? Rename or remove it').format(header=header, name=name),
             )
     codes: dict[str, CodeRule] = {}
     titles: dict[str, str] = {}
@@ -83,9 +86,7 @@ def read_crosswalk(path: Path) -> Crosswalk:
     for line in table.lines:
         code, rule = _row(path, table, line, taken, numbers)
         if code in codes:
-            raise _table_error(
-                path, line.number, f"код «{code}» повторён", f'the code "{code}" is there twice'
-            )
+            raise _table_error(path, line.number, _('the code "{code}" is there twice').format(code=code))
         codes[code] = rule
         titles[code] = " ".join(table.cell(line, "title").split())
     return Crosswalk(path.stem, path, codes, titles, tuple(sheet.name for sheet in table.other_sheets))
@@ -112,13 +113,20 @@ def _row(
 ) -> tuple[str, CodeRule]:
     number = line.number
     if mismatch := table.misfit(line):
-        ru, en = f"столбцов {mismatch[0]}, а нужно {mismatch[1]}", f"{mismatch[0]} columns, not {mismatch[1]}"
-        raise _table_error(path, number, ru, en)
+        raise _table_error(
+            path,
+            number,
+            _("{mismatch} columns, not {other_mismatch}").format(
+                mismatch=mismatch[0], other_mismatch=mismatch[1]
+            ),
+        )
     for column in ("code", *SIDES):
         for cell in _codes(table, line, column, numbers):
             if corruption := corruption_of(cell):
                 raise _table_error(
-                    path, number, f"столбец {column}: {corruption[0]}", f"column {column}: {corruption[1]}"
+                    path,
+                    number,
+                    _("column {column}: {corruption}").format(column=column, corruption=corruption),
                 )
     code, wire_by_side = "|".join(_codes(table, line, "code", numbers)), {}
     for side in SIDES:
@@ -129,16 +137,16 @@ def _row(
                 raise _table_error(
                     path,
                     number,
-                    f"в столбце {side} не код: «{value}»",
-                    f'no code in the column {side}: "{value}"',
+                    _('no code in the column {system}: "{value}"').format(system=side, value=value),
                 )
             if (side, value) in taken:
                 other = taken[side, value]
                 raise _table_error(
                     path,
                     number,
-                    f"«{value}» ({side}) уже значит «{other}»",
-                    f'"{value}" ({side}) means "{other}" already',
+                    _('"{value}" ({system}) means "{other}" already').format(
+                        value=value, system=side, other=other
+                    ),
                 )
             taken[side, value] = code
         wire: list[Wire] = [int(value) if as_number else value for value in codes]
@@ -169,22 +177,22 @@ def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, 
     line = located.line(f"{where}.crosswalk")
     if name not in tables:
         close = get_close_matches(name, tables, 1)
-        guess = (f", может быть, «{close[0]}»?", f', perhaps "{close[0]}"?') if close else ("", "")
+        guess = _(', perhaps "{close}"?').format(close=close[0]) if close else EMPTY
         available = ", ".join(tables)
         raise located.wrong(
             "MM-MAP-CROSSWALK",
             line,
             field.name,
-            f"нет таблицы «{name}»{guess[0]}; допустимо: {available}",
-            f'no table "{name}"{guess[1]}; allowed: {available}',
+            _('no table "{name}"{guess}; allowed: {available}').format(
+                name=name, guess=guess, available=available
+            ),
         )
     if field.codes:
         raise located.wrong(
             "MM-MAP-CROSSWALK",
             line,
             field.name,
-            "у поля либо таблица (crosswalk), либо свой словарь (codes)",
-            "a field has either a table (crosswalk) or a dictionary of its own (codes)",
+            _("a field has either a table (crosswalk) or a dictionary of its own (codes)"),
         )
     if not tables[name].codes:
         file = tables[name].file
@@ -192,11 +200,12 @@ def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, 
             "MM-MAP-CROSSWALK",
             line,
             field.name,
-            f"таблица «{name}» пуста: впишите строки в {file}",
-            f'the table "{name}" is empty: enter rows in {file}',
+            _('the table "{name}" is empty: enter rows in {file}').format(name=name, file=file),
         )
     return msgspec.structs.replace(field, codes=tables[name].codes)
 
 
-def _table_error(path: Path, line: int, ru: str, en: str) -> Fatal:
-    return Fatal("MM-MAP-CROSSWALK", f"{path}, строка {line}: {ru}", f"{path}, line {line}: {en}")
+def _table_error(path: Path, line: int, message: Message) -> Fatal:
+    return Fatal(
+        "MM-MAP-CROSSWALK", _("{path}, line {line}: {reason}").format(path=path, line=line, reason=message)
+    )

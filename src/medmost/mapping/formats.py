@@ -19,6 +19,8 @@ from medmost.domain.values import normalize
 from medmost.mapping import dates
 from medmost.mapping.cache import Memory
 from medmost.mapping.value_errors import BadValue
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 Read = Callable[[Any], Any]
 Write = Callable[[Any], Any]
@@ -38,15 +40,14 @@ def unchanged(value: Any) -> Any:
 class Lens(msgspec.Struct, frozen=True, kw_only=True):
     """A reversible conversion between a wire format and a canonical value.
 
-    `canon` is the canonical type, which must be the same on both sides of a field. `ru` and `en` describe the
+    `canon` is the canonical type, which must be the same on both sides of a field. `description` names the
     wire format.
     """
 
     canon: str
     read: Read
     write: Write
-    ru: str
-    en: str
+    description: Message
     known: dict[str, str] = {}  # for a dictionary: wire value -> canonical code
     writes: bool = True  # False if reading loses information, so the value cannot be written back
     repeats: bool = False  # values repeat across records, so they are cached
@@ -162,7 +163,7 @@ def _shortest(number: str) -> str:
     if "e" in number:
         number = format(Decimal(number), "f")
     sign, digits = ("-", number[1:]) if number.startswith("-") else ("", number)
-    whole, _, rest = digits.partition(".")
+    whole, __, rest = digits.partition(".")
     whole, rest = whole.lstrip("0") or "0", rest.rstrip("0")
     short = f"{whole}.{rest}" if rest else whole
     return short if short == "0" else sign + short
@@ -210,7 +211,7 @@ def with_words(lens: Lens) -> Lens:
         return wire if read(wire) == value else value
 
     return msgspec.structs.replace(
-        lens, read=read, write=write, ru=f"{lens.ru} или слова", en=f"{lens.en} or words"
+        lens, read=read, write=write, description=_("{format} or words").format(format=lens.description)
     )
 
 
@@ -277,7 +278,7 @@ def code_text(value: Any) -> str:
     return str(value).lower() if isinstance(value, bool) else normalize.text(str(value)) or ""
 
 
-def dictionary(codes: dict[str, tuple[Any, ...]], ru: str, en: str) -> Lens:
+def dictionary(codes: dict[str, tuple[Any, ...]], message: Message) -> Lens:
     """Return a lens for a map of canonical codes to wire values. All are read, and the first is written."""
     known = {code_text(value): code for code, wire in codes.items() for value in wire}
     allowed = ", ".join(code_text(wire[0]) for wire in codes.values())
@@ -293,15 +294,17 @@ def dictionary(codes: dict[str, tuple[Any, ...]], ru: str, en: str) -> Lens:
             raise BadValue("unknown_code", allowed)
         return code
 
-    return Lens(canon="code", read=read, write=first.__getitem__, ru=ru, en=en, known=known, repeats=True)
+    return Lens(
+        canon="code", read=read, write=first.__getitem__, description=message, known=known, repeats=True
+    )
 
 
 _REPEATING = frozenset({"text", "name", "oid", "date", "time", "boolean"})
 """Canonical types whose values repeat across records and are worth caching."""
 
 
-def _lens(canon: str, read: Read, write: Write, ru: str, en: str) -> Lens:
-    return Lens(canon=canon, read=read, write=write, ru=ru, en=en, repeats=canon in _REPEATING)
+def _lens(canon: str, read: Read, write: Write, message: Message) -> Lens:
+    return Lens(canon=canon, read=read, write=write, description=message, repeats=canon in _REPEATING)
 
 
 _snils = _normal(normalize.snils, "11 digits with right check digits")
@@ -311,126 +314,105 @@ _policy = _normal(normalize.policy_number, "16 digits")
 _RUSSIAN = str.maketrans("YMD", "ГМД")
 
 LENSES: dict[str, Lens] = {
-    "text": _lens("text", read_text, unchanged, "текст", "text"),
-    "code": _lens("text", read_code, unchanged, "код текстом", "code as text"),
-    "code number": _lens("text", read_code, write_code_number, "код числом", "code as number"),
-    "name": _lens("name", read_name, unchanged, "имя", "name"),
-    "policy number": _lens("policy", _policy, unchanged, "16 цифр", "16 digits"),
-    "snils": _lens("snils", _snils, unchanged, "11 цифр", "11 digits"),
-    "snils dashed": _lens("snils", _snils, write_snils, "112-233-445 95", "112-233-445 95"),
-    "phone": _lens("phone", _phone, unchanged, "+79102206415", "+79102206415"),
-    "phone brackets": _lens("phone", _phone, write_phone, "+7(910)2206415", "+7(910)2206415"),
-    "phone digits": _lens("phone", _phone, lambda value: value.lstrip("+"), "79102206415", "79102206415"),
-    "email": _lens(
-        "email", _normal(normalize.email, "name@domain.zone"), unchanged, "адрес почты", "e-mail address"
-    ),
-    "oid": _lens("oid", _normal(normalize.oid, "1.2.643.…"), unchanged, "OID", "OID"),
+    "text": _lens("text", read_text, unchanged, _("text")),
+    "code": _lens("text", read_code, unchanged, _("code as text")),
+    "code number": _lens("text", read_code, write_code_number, _("code as number")),
+    "name": _lens("name", read_name, unchanged, _("name")),
+    "policy number": _lens("policy", _policy, unchanged, _("16 digits")),
+    "snils": _lens("snils", _snils, unchanged, _("11 digits")),
+    "snils dashed": _lens("snils", _snils, write_snils, verbatim("112-233-445 95")),
+    "phone": _lens("phone", _phone, unchanged, verbatim("+79102206415")),
+    "phone brackets": _lens("phone", _phone, write_phone, verbatim("+7(910)2206415")),
+    "phone digits": _lens("phone", _phone, lambda value: value.lstrip("+"), verbatim("79102206415")),
+    "email": _lens("email", _normal(normalize.email, "name@domain.zone"), unchanged, _("e-mail address")),
+    "oid": _lens("oid", _normal(normalize.oid, "1.2.643.…"), unchanged, verbatim("OID")),
     "inn": _lens(
         "inn",
         _normal(normalize.inn, "10 / 12 digits"),
         unchanged,
-        "ИНН, 10 или 12 цифр",
-        "INN, 10 or 12 digits",
+        _("INN, 10 or 12 digits"),
     ),
     "ogrn": _lens(
         "ogrn",
         _normal(normalize.ogrn, "13 / 15 digits"),
         unchanged,
-        "ОГРН, 13 или 15 цифр",
-        "OGRN, 13 or 15 digits",
+        _("OGRN, 13 or 15 digits"),
     ),
-    "kpp": _lens("kpp", _normal(normalize.kpp, "NNNNPPXXX"), unchanged, "КПП, 9 знаков", "KPP, 9 signs"),
-    "date ISO": _lens("date", dates.read_date_iso, unchanged, "ГГГГ-ММ-ДД", "YYYY-MM-DD"),
-    "date DD.MM.YYYY": _lens("date", dates.read_date_ru, dates.write_date_ru, "ДД.ММ.ГГГГ", "DD.MM.YYYY"),
+    "kpp": _lens("kpp", _normal(normalize.kpp, "NNNNPPXXX"), unchanged, _("KPP, 9 signs")),
+    "date ISO": _lens("date", dates.read_date_iso, unchanged, _("YYYY-MM-DD")),
+    "date DD.MM.YYYY": _lens("date", dates.read_date_ru, dates.write_date_ru, _("DD.MM.YYYY")),
     **{
-        f"date {form}": _lens("date", *dates.dates_as(form), form.translate(_RUSSIAN), form)
+        f"date {form}": _lens("date", *dates.dates_as(form), Message(form.translate(_RUSSIAN), form))
         for form in ("YYYYMMDD", "YYYY/MM/DD", "DD/MM/YYYY", "DD-MM-YYYY")
     },
     "date YYYY-MM-DDT00:00:00": _lens(
         "date",
         dates.read_date_iso,
         lambda value: f"{value}T00:00:00",
-        "ГГГГ-ММ-ДДT00:00:00",
-        "YYYY-MM-DDT00:00:00",
+        _("YYYY-MM-DDT00:00:00"),
     ),
     "date milliseconds since 1970": _lens(
         "date",
         dates.read_date_milliseconds,
         dates.write_date_milliseconds,
-        "479692800000, полночь UTC",
-        "479692800000, midnight UTC",
+        _("479692800000, midnight UTC"),
     ),
-    "time ISO": _lens(
-        "time", dates.read_time_iso, unchanged, "2026-11-23T10:00:00+03:00", "2026-11-23T10:00:00+03:00"
-    ),
-    "time UTC": _lens(
-        "time", dates.read_time_iso, dates.write_time_utc, "2026-11-23T07:00:00Z", "2026-11-23T07:00:00Z"
-    ),
+    "time ISO": _lens("time", dates.read_time_iso, unchanged, verbatim("2026-11-23T10:00:00+03:00")),
+    "time UTC": _lens("time", dates.read_time_iso, dates.write_time_utc, verbatim("2026-11-23T07:00:00Z")),
     "time DD.MM.YYYY": _lens(
         "time",
         dates.read_time_ru,
         dates.write_time_ru,
-        "ДД.ММ.ГГГГ ЧЧ:ММ (Москва)",
-        "DD.MM.YYYY HH:MM (Moscow)",
+        _("DD.MM.YYYY HH:MM (Moscow)"),
     ),
     "time without zone": _lens(
         "time",
         dates.read_time_iso,
         lambda value: value[:19],
-        "2026-11-23T10:00:00 (Москва)",
-        "2026-11-23T10:00:00 (Moscow)",
+        _("2026-11-23T10:00:00 (Moscow)"),
     ),
     "time YYYY-MM-DD HH:MM:SS": _lens(
         "time",
         dates.read_time_iso,
         lambda value: f"{value[:10]} {value[11:19]}",
-        "2026-11-23 10:00:00 (Москва)",
-        "2026-11-23 10:00:00 (Moscow)",
+        _("2026-11-23 10:00:00 (Moscow)"),
     ),
-    "seconds since 1970": _lens("time", dates.read_seconds, dates.write_seconds, "1795417200", "1795417200"),
+    "seconds since 1970": _lens("time", dates.read_seconds, dates.write_seconds, verbatim("1795417200")),
     "milliseconds since 1970": _lens(
-        "time", dates.read_milliseconds, dates.write_milliseconds, "1795417200000", "1795417200000"
+        "time", dates.read_milliseconds, dates.write_milliseconds, verbatim("1795417200000")
     ),
-    "time or date ISO": _lens(
-        "moment", dates.read_moment_iso, unchanged, "дата или время ISO", "ISO date or time"
-    ),
+    "time or date ISO": _lens("moment", dates.read_moment_iso, unchanged, _("ISO date or time")),
     "time or date DD.MM.YYYY": _lens(
         "moment",
         dates.read_moment_ru,
         dates.write_moment_ru,
-        "ДД.ММ.ГГГГ, можно ЧЧ:ММ (Москва)",
-        "DD.MM.YYYY, perhaps HH:MM (Moscow)",
+        _("DD.MM.YYYY, perhaps HH:MM (Moscow)"),
     ),
     "instant ISO": _lens(
         "instant",
         dates.read_instant_iso,
         unchanged,
-        "2026-11-23T10:00:07+03:00",
-        "2026-11-23T10:00:07+03:00",
+        verbatim("2026-11-23T10:00:07+03:00"),
     ),
     "instant ЕПГУ": _lens(
         "instant",
         dates.read_instant_iso,
         dates.write_instant_epgu,
-        "2026-11-23T10:00:07.000+0300",
-        "2026-11-23T10:00:07.000+0300",
+        verbatim("2026-11-23T10:00:07.000+0300"),
     ),
-    "whole": _lens("whole", read_whole, unchanged, "целое число", "whole number"),
-    "whole text": _lens("whole", read_whole, str, "целое число текстом", "whole number as text"),
-    "number": _lens("decimal", read_decimal, write_number, "число", "number"),
-    "number comma": _lens(
-        "decimal", read_decimal, write_comma, "число с запятой", "number with a decimal comma"
-    ),
-    "boolean": _lens("boolean", read_boolean, unchanged, "true / false", "true / false"),
-    "Да/Нет": _lens("boolean", read_yes_no, write_yes_no, "Да / Нет", "Да / Нет"),
-    "Y/N": _lens("boolean", *_flag("Y", "N"), "Y / N", "Y / N"),
-    "1/0": _lens("boolean", *_flag(1, 0), "1 / 0", "1 / 0"),
+    "whole": _lens("whole", read_whole, unchanged, _("whole number")),
+    "whole text": _lens("whole", read_whole, str, _("whole number as text")),
+    "number": _lens("decimal", read_decimal, write_number, _("number")),
+    "number comma": _lens("decimal", read_decimal, write_comma, _("number with a decimal comma")),
+    "boolean": _lens("boolean", read_boolean, unchanged, verbatim("true / false")),
+    "Да/Нет": _lens("boolean", read_yes_no, write_yes_no, verbatim("Да / Нет")),
+    "Y/N": _lens("boolean", *_flag("Y", "N"), verbatim("Y / N")),
+    "1/0": _lens("boolean", *_flag(1, 0), verbatim("1 / 0")),
     "not ended": Lens(
         canon="boolean",
         read=read_not_ended,
         write=unchanged,
-        ru="дата; нет — действует",
-        en="a date; absent = active",
+        description=_("a date; absent = active"),
         writes=False,
     ),
 }

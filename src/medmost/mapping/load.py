@@ -19,6 +19,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.crosswalk import Crosswalk, load_crosswalks, with_codes
 from medmost.mapping.example_times import with_canonical_times
 from medmost.mapping.language import KindRule, load_rules
+from medmost.translation import gettext as _
 
 OURS = Path(__file__).parent / "kinds"
 
@@ -94,7 +95,7 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
         except Fatal as error:
             errors.append(error)
     errors += family((mapping.rule, located) for mapping, located in loaded.values())
-    return _parents_first({name: mapping for name, (mapping, _) in loaded.items()}), errors
+    return _parents_first({name: mapping for name, (mapping, __) in loaded.items()}), errors
 
 
 @cache
@@ -105,8 +106,7 @@ def _load_builtin(path: Path) -> tuple[KindMapping, YamlSource]:
 def _duplicate_file_error(path: Path) -> Fatal:
     return Fatal(
         "MM-MAP-RULE",
-        f"{path}, строка 1: этот тип данных описан ещё одним файлом папки; оставьте один",
-        f"{path}, line 1: another file of the folder describes this data type; keep one",
+        _("{path}, line 1: another file of the folder describes this data type; keep one").format(path=path),
     )
 
 

@@ -13,6 +13,7 @@ from typing import Any
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH
 from medmost.files.yaml_source import YamlSource
+from medmost.translation import gettext as _
 
 _NAMED = ("fields", "rows")
 """The lists whose items are merged by name."""
@@ -77,9 +78,7 @@ def layered(over: YamlSource, base: YamlSource) -> Layered:
     for position, name in enumerate(names):
         if name is not None and name in names[:position]:
             where = over.line(f"$.fields[{position}]")
-            raise over.wrong(
-                "MM-MAP-RULE", where, name, "поле описано дважды", "the field is described twice"
-            )
+            raise over.wrong("MM-MAP-RULE", where, name, _("the field is described twice"))
     return Layered(over, base)
 
 
@@ -88,8 +87,9 @@ def _wrong_base_error(over: YamlSource, expected: str) -> Fatal:
         "MM-MAP-RULE",
         over.line("$.extends"),
         "",
-        f"накладка «{over.path.name}» меняет только одноимённый тип данных; допустимо: {expected}",
-        f'the overlay "{over.path.name}" changes the data type of its own name only; allowed: {expected}',
+        _('the overlay "{path}" changes the data type of its own name only; allowed: {expected}').format(
+            path=over.path.name, expected=expected
+        ),
     )
 
 

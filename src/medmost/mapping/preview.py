@@ -19,24 +19,20 @@ from medmost.domain.values import normalize, path_writer, paths
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.language import FieldRule, Place
 from medmost.operations.results import TrialProblem, Tried
+from medmost.translation import Message, join, verbatim
+from medmost.translation import gettext as _
 
 REASONS = {
-    "missing": ("обязательное поле не заполнено", "a mandatory field is missing"),
-    "format": ("не тот формат", "not of this format"),
-    "unknown_code": ("незнакомый код", "an unknown code"),
-    "type": ("значение не того типа", "a value of another type"),
-    "unmapped": ("элемент не удаётся передать", "the member is not mapped"),
-    "range": ("значение вне допустимого", "a value out of range"),
-    "failed": (
-        "внутренняя ошибка при обработке записи",
-        "an internal error occurred while the record was processed",
-    ),
-    "malformed": (
-        "запись содержит недопустимое для JSON значение",
-        "the record contains a value that JSON does not allow",
-    ),
-    "too_deep": ("слишком глубокая вложенность", "the record is nested too deeply"),
-    "too_large": ("запись слишком велика", "the record is too large"),
+    "missing": _("a mandatory field is missing"),
+    "format": _("not of this format"),
+    "unknown_code": _("an unknown code"),
+    "type": _("a value of another type"),
+    "unmapped": _("the member is not mapped"),
+    "range": _("a value out of range"),
+    "failed": _("an internal error occurred while the record was processed"),
+    "malformed": _("the record contains a value that JSON does not allow"),
+    "too_deep": _("the record is nested too deeply"),
+    "too_large": _("the record is too large"),
 }
 
 
@@ -94,11 +90,8 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
     `text` is the file's content, which is used to find line numbers.
     """
     if is_too_deep(doc):
-        ru, en = (
-            f"вложенность записи больше {MAX_DEPTH} уровней",
-            f"the record is nested more than {MAX_DEPTH} levels deep",
-        )
-        raise Fatal("MM-CLI-FILE", ru, en)
+        message = _("the record is nested more than {max_depth} levels deep").format(max_depth=MAX_DEPTH)
+        raise Fatal("MM-CLI-FILE", message)
     reading = mapping.read(side, doc)
     invalid = {_top(problem.field) for problem in reading.problems}
     valid = {
@@ -109,18 +102,15 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
     document = doc if isinstance(doc, dict) else {}
     steps = [_step(rule, side, document, reading.fields, other, back, text) for rule in mapping.rule.fields]
     by_name = {step.field: step for step in steps}
-    for name, (ru, en) in doubts(mapping, side, reading.fields).items():
+    for name, message in doubts(mapping, side, reading.fields).items():
         flagged = by_name[name]
-        flagged.note_ru, flagged.note_en = (
-            f"{ru}. {flagged.note_ru}".strip(" ."),
-            f"{en}. {flagged.note_en}".strip(" ."),
-        )
+        note = join(". ", [message, Message(flagged.note_ru, flagged.note_en)])
+        flagged.note_ru, flagged.note_en = note.map(lambda text: text.strip(" ."))
     for problem in reading.problems:
         step = by_name.get(_top(problem.field))
         if step is None:
-            step = by_name["*"] = TrialStep(
-                field="*", title_ru="вся запись", title_en="the whole record", at=None
-            )
+            title = _("the whole record")
+            step = by_name["*"] = TrialStep(field="*", title_ru=title.ru, title_en=title.en, at=None)
             steps.insert(0, step)
         step.problems = [*step.problems, problem]
     return RecordTrial(
@@ -137,18 +127,18 @@ def _step(
     )
     step.canonical = fields.get(rule.name)
     if source is None:
-        step.note_ru, step.note_en = "этой системе поле неизвестно", "this system has no such field"
+        step.note_ru, step.note_en = _("this system has no such field")
     else:
         step.at, step.wire = found_at(source, doc)
         step.line = _line(text, step.at)
         lens = None if rule.rows or rule.codes else lens_of(rule, side)
-        step.format_ru = lens.ru if lens is not None else ""
+        step.format_ru = lens.description.ru if lens is not None else ""
         if step.at != source.at:
-            step.note_ru, step.note_en = f"прочитано из «{step.at}»", f'read from "{step.at}"'
+            step.note_ru, step.note_en = _('read from "{at}"').format(at=step.at)
     if target is None:
-        step.note_ru, step.note_en = "другой системе поле неизвестно", "the other system has no such field"
+        step.note_ru, step.note_en = _("the other system has no such field")
     elif not target.writes:
-        step.note_ru, step.note_en = "другая система его только показывает", "the other system only shows it"
+        step.note_ru, step.note_en = _("the other system only shows it")
     else:
         step.other_at, step.other_wire, step.back = target.at, wire_at(other, target.at), back.get(rule.name)
     return step
@@ -215,9 +205,11 @@ def leaves(doc: Doc, above: str = "") -> Iterator[str]:
 
 def reason(problem: Problem, language: str, format_ru: str = "") -> str:
     """Describe a validation error and the allowed values. The message never includes the actual value."""
-    ru, en = REASONS.get(problem.reason, (problem.reason, problem.reason))
-    allowed = {"ru": f"; подходит: {format_ru or problem.allowed}", "en": f"; allowed: {problem.allowed}"}
-    return (ru if language == "ru" else en) + (allowed[language] if problem.allowed else "")
+    message = REASONS.get(problem.reason, verbatim(problem.reason))
+    if problem.allowed:
+        allowed = Message(format_ru or problem.allowed, problem.allowed)
+        message = _("{reason}; allowed: {allowed}").format(reason=message, allowed=allowed)
+    return message.text(language)
 
 
 def trial_answer(trial: RecordTrial) -> Tried:
@@ -247,14 +239,14 @@ def trial_answer(trial: RecordTrial) -> Tried:
 
 # Warnings about valid but suspicious values
 _WARNINGS = {
-    "length": ("это не ЕНП: не 16 цифр", "no ENP: not 16 digits"),
-    "check_digit": ("контрольная цифра не сходится", "the check digit does not agree"),
-    "birth_date": ("в ЕНП другая дата рождения", "the ENP holds another birth date"),
-    "sex": ("в ЕНП другой пол", "the ENP holds another sex"),
+    "length": _("no ENP: not 16 digits"),
+    "check_digit": _("the check digit does not agree"),
+    "birth_date": _("the ENP holds another birth date"),
+    "sex": _("the ENP holds another sex"),
 }
 
 
-def doubts(mapping: KindMapping, side: Side, fields: Fields) -> dict[str, tuple[str, str]]:
+def doubts(mapping: KindMapping, side: Side, fields: Fields) -> dict[str, Message]:
     """Return warnings by field name, such as a wrong check digit, in Russian and English.
 
     A warning never causes a rejection, because old Moscow policies (7700…) are valid but fail the check.

@@ -9,6 +9,7 @@ import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.operations.rights import Right
+from medmost.translation import gettext as _
 
 Answer = TypeVar("Answer")
 
@@ -79,8 +80,9 @@ def decode(request: type[R], args: dict[str, Any]) -> R:
     except msgspec.ValidationError as error:
         raise Fatal(
             "MM-CLI-OPERATION",
-            f"Операция {request.operation} не берёт таких аргументов: {error}",
-            f"invalid arguments for the operation {request.operation}: {error}",
+            _("invalid arguments for the operation {operation}: {error}").format(
+                operation=request.operation, error=error
+            ),
         ) from error
     return decoded
 

@@ -6,6 +6,7 @@ import socket
 import ssl
 
 from medmost.domain.errors import Fatal, Transient
+from medmost.translation import gettext as _
 
 
 def connection_failed(broker: str, error: BaseException) -> Transient:
@@ -28,53 +29,54 @@ def connection_failed(broker: str, error: BaseException) -> Transient:
 def broker_unavailable(broker: str, reason: str) -> Transient:
     return Transient(
         "MM-QUEUE-LOST",
-        f"{broker} не отвечает ({reason}): доставка идёт напрямую из базы данных, ничего не теряется",
-        f"{broker} is unavailable ({reason}): deliveries are read directly from the state database, "
-        "and no data is lost",
+        _(
+            "{broker} is unavailable ({reason}): deliveries are read directly from the state database, and "
+            "no data is lost"
+        ).format(broker=broker, reason=reason),
     )
 
 
 def access_denied(broker: str) -> Transient:
     return Transient(
         "MM-QUEUE-ACCESS",
-        f"{broker} не принимает имя или пароль: проверьте queue.url; "
-        "пока доставка идёт напрямую из базы данных",
-        f"{broker} rejected the username or password: check queue.url; "
-        "until then, deliveries are read directly from the state database",
+        _(
+            "{broker} rejected the username or password: check queue.url; "
+            "until then, deliveries are read directly from the state database"
+        ).format(broker=broker),
     )
 
 
 def permission_denied(broker: str, permission: str) -> Transient:
     return Transient(
         "MM-QUEUE-ACCESS",
-        f"{broker}: у пользователя из queue.url нет разрешения ({permission}); "
-        "пока задания читаются прямо из базы данных",
-        f"{broker}: the user in queue.url is missing a permission ({permission}); "
-        "until it is granted, deliveries are read directly from the state database",
+        _(
+            "{broker}: the user in queue.url is missing a permission ({permission}); "
+            "until it is granted, deliveries are read directly from the state database"
+        ).format(broker=broker, permission=permission),
     )
 
 
 def unsupported_mechanism(broker: str) -> Transient:
     return Transient(
         "MM-QUEUE-ACCESS",
-        f"{broker} не поддерживает выбранный механизм SASL: проверьте queue.sasl",
-        f"{broker} does not support the configured SASL mechanism: check queue.sasl",
+        _("{broker} does not support the configured SASL mechanism: check queue.sasl").format(broker=broker),
     )
 
 
 def queue_full(broker: str) -> Transient:
     return Transient(
         "MM-QUEUE-FULL",
-        f"{broker} переполнен и не принимает сообщения: доставка идёт напрямую из базы данных",
-        f"{broker} is full and is rejecting messages: deliveries are read directly from the state database",
+        _(
+            "{broker} is full and is rejecting messages: deliveries are read directly from the state database"
+        ).format(broker=broker),
     )
 
 
 def wrong_topology(broker: str, name: str, reason: str) -> Fatal:
     return Fatal(
         "MM-QUEUE-TOPOLOGY",
-        f"{broker}: «{name}» уже есть, но устроена иначе ({reason}). Удалите её (в ней только ссылки, ничего "
-        "не пропадёт) или задайте другой queue.prefix",
-        f"{broker}: {name!r} already exists with incompatible settings ({reason}). "
-        "Delete it (it contains only references, so no data is lost) or set another queue.prefix",
+        _(
+            "{broker}: {name!r} already exists with incompatible settings ({reason}). "
+            "Delete it (it contains only references, so no data is lost) or set another queue.prefix"
+        ).format(broker=broker, name=name, reason=reason),
     )

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from medmost.domain.errors import Fatal
 from medmost.queue.contract import Queue
+from medmost.translation import gettext as _
 
 
 def create_queue(url: str, *, prefix: str, ca: str = "", sasl: str = "SCRAM-SHA-512") -> Queue | None:
@@ -36,7 +37,5 @@ def _ssl_context(ca: str) -> ssl.SSLContext:
         return ssl.create_default_context(cafile=ca or None)
     except (OSError, ssl.SSLError) as error:
         raise Fatal(
-            "MM-QUEUE-CA",
-            f"queue.ca: файл {Path(ca)} не содержит сертификатов",
-            f"queue.ca: the file {Path(ca)} contains no certificates",
+            "MM-QUEUE-CA", _("queue.ca: the file {path} contains no certificates").format(path=Path(ca))
         ) from error

@@ -12,6 +12,7 @@ from typing import Any, Final
 import uvicorn
 
 from medmost.domain.errors import Fatal
+from medmost.translation import gettext as _
 
 GRACE: Final = 1  # seconds allowed for in-flight requests at shutdown
 
@@ -60,7 +61,7 @@ def refusing_two_lengths(app: Any) -> Any:
     """
 
     async def served(scope: Any, receive: Any, send: Any) -> None:
-        names = {name for name, _ in scope.get("headers", ())}
+        names = {name for name, __ in scope.get("headers", ())}
         if not {b"content-length", b"transfer-encoding"} <= names:
             await app(scope, receive, send)
             return
@@ -120,8 +121,8 @@ def _listen(host: str, port: int) -> socket.socket:
         listener.close()
         raise Fatal(
             "MM-WEB-PORT",
-            f"адрес {host}:{port} для веб-консоли занять не удалось ({error.strerror}): "
-            "задайте другой console.port",
-            f"the console cannot listen on {host}:{port} ({error.strerror}): set another console.port",
+            _("the console cannot listen on {host}:{port} ({reason}): set another console.port").format(
+                host=host, port=port, reason=error.strerror
+            ),
         ) from error
     return listener

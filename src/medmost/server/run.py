@@ -257,10 +257,7 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
         provider=provider_of(app),
         soap=registry_door(app) | ({} if booking is None else {booking.settings.path: booking.door}),
         kinds={name: mapping.kind for name, mapping in app.context.mappings.items()},
-        titles={
-            name: (mapping.kind.title_ru, mapping.kind.title_en)
-            for name, mapping in app.context.mappings.items()
-        },
+        titles={name: mapping.kind.title for name, mapping in app.context.mappings.items()},
     )
 
 

@@ -26,6 +26,7 @@ from medmost.server.run import (
 )
 from medmost.server.worker_metrics import serve_console, serve_metrics
 from medmost.sync.engine.outages import PROBE_SECONDS
+from medmost.translation import gettext as _
 
 log = structlog.get_logger()
 COMMANDS = frozenset({"audit", "console"})
@@ -40,9 +41,7 @@ async def work(config: Config, roles: frozenset[str]) -> None:
     """
     if config.state.url.startswith("sqlite:"):
         raise Fatal(
-            "MM-STATE-SHARED",
-            "Несколько процессов работают только с PostgreSQL: задайте state.url или запустите medmost run",
-            "several processes need PostgreSQL: set state.url, or start `medmost run`",
+            "MM-STATE-SHARED", _("several processes need PostgreSQL: set state.url, or start `medmost run`")
         )
 
     async def perform(app: App, stop: asyncio.Event) -> None:

@@ -22,6 +22,7 @@ from medmost.store.controls import bulk_proposals
 from medmost.store.records import erased_records, pairs
 from medmost.store.records.erased_records import RecordId
 from medmost.store.transaction import Transaction, lock_exclusive, query_in
+from medmost.translation import gettext as _
 
 PATIENT_KEYS_SINCE = "people.since"
 """The setting that stores the time since which all patient data has been encrypted with per-patient keys."""
@@ -196,7 +197,7 @@ def verify_patient_keys(tx: Transaction, cipher: Cipher, path: Path, *, make: bo
     """
     expected_name = settings.setting(tx, PATIENT_KEYS_SETTING)
     if cipher.people is None and expected_name is not None:
-        raise patient_keys_error(f"файла {path} нет", f"there is no file {path}")
+        raise patient_keys_error(_("there is no file {path}").format(path=path))
     if cipher.people is None:
         if not make:
             return
@@ -210,4 +211,4 @@ def verify_patient_keys(tx: Transaction, cipher: Cipher, path: Path, *, make: bo
         if fresh:
             settings.set_setting(tx, PATIENT_KEYS_SINCE, "0.0")
     elif expected_name != cipher.people.keys.name:
-        raise patient_keys_error(f"{path} от другой базы", f"{path} belongs to another database")
+        raise patient_keys_error(_("{path} belongs to another database").format(path=path))

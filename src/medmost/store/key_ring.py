@@ -18,6 +18,7 @@ from medmost.crypto.kdf import derive
 from medmost.crypto.master_key import MasterKey, ServiceKey
 from medmost.domain.errors import Fatal
 from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.translation import gettext as _
 
 KID = "kid"
 """The setting that stores the key ID if the database has no key ring."""
@@ -159,13 +160,11 @@ def _decrypt_keys(master_key: MasterKey, body: bytes) -> DataKeys:
     except ValueError as error:  # this includes msgspec's decoding errors
         if isinstance(master_key, ServiceKey):  # a key that is recreated in the service has the same name
             raise wrong_key_error() from error
-        ru, en = "Ключи данных в базе данных повреждены", "the data keys in the state database are damaged"
-        raise Fatal("MM-STATE-DAMAGED", ru, en) from error
+        raise Fatal("MM-STATE-DAMAGED", _("the data keys in the state database are damaged")) from error
 
 
 def wrong_key_error() -> Fatal:
     return Fatal(
         "MM-KEY-OTHER",
-        "База данных зашифрована другим ключом: верните прежний файл ключа (state.key)",
-        "the state database is encrypted with another key: restore the previous key file (state.key)",
+        _("the state database is encrypted with another key: restore the previous key file (state.key)"),
     )

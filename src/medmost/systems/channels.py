@@ -16,6 +16,7 @@ from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Observation
 from medmost.systems.contract import Accepted, Cursor, Page, System, Unready, Write
 from medmost.systems.proxy import SystemProxy
+from medmost.translation import gettext as _
 
 EXCHANGE: Final = "exchange"
 EXCHANGE_CHANNELS: Final = frozenset({EXCHANGE, "smev3"})
@@ -107,9 +108,10 @@ class NoChannel:
 
 
 def _no_channel_error(kind: str) -> Refused:
-    ru = f"тип данных {kind} с Госуслугами не обменивается: в systems.toml у него стоит канал none"
-    en = f"{kind} is not exchanged with Gosuslugi: its channel in systems.toml is none"
-    return Refused("MM-CHANNEL-NONE", ru, en, said="MM-CHANNEL-NONE", reason=ru)
+    message = _("{kind} is not exchanged with Gosuslugi: its channel in systems.toml is none").format(
+        kind=kind
+    )
+    return Refused("MM-CHANNEL-NONE", message, said="MM-CHANNEL-NONE", reason=message.ru)
 
 
 class ChannelRouter(SystemProxy):

@@ -8,6 +8,8 @@ from pathlib import Path
 from medmost.domain.errors import Fatal
 from medmost.files.spreadsheets import TableError, plain_name, read_table
 from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
+from medmost.translation import gettext as _
+from medmost.translation import verbatim
 
 
 def read_codes(
@@ -33,9 +35,9 @@ def read_codes(
     try:
         table = read_table(file, lambda header: names.get(plain_name(header)), columns, "#")
     except TableError as error:
-        raise Fatal(error_code, f"{file}, {error.ru}", f"{file}, {error.en}") from error
+        raise Fatal(error_code, verbatim("{file}, {error}").format(file=file, error=error)) from error
     rows = ([table.cell(line, column).strip() for column in columns] for line in table.lines)
     rows_by_key = {key: values for key, *values in rows}
     if missing := ", ".join(key for key in required_keys if key not in rows_by_key):
-        raise Fatal(error_code, f"{file}: нет строк {missing}", f"{file}: rows are missing: {missing}")
+        raise Fatal(error_code, _("{file}: rows are missing: {missing}").format(file=file, missing=missing))
     return rows_by_key

@@ -16,6 +16,8 @@ import msgspec
 from medmost.domain.errors import Fatal, Meaning, MedmostError, Refused, Stale, Transient
 from medmost.domain.limits import MAX_RESPONSE_BYTES, megabytes
 from medmost.domain.record import SYSTEM_NAMES, Side
+from medmost.translation import Message, english_only, verbatim
+from medmost.translation import gettext as _
 
 MAX_RETRY_AFTER_SECONDS = 3600.0
 """The maximum delay in seconds that a system can request."""
@@ -30,26 +32,20 @@ class RemoteError(msgspec.Struct, frozen=True):
     means: Meaning | None = None
 
 
-def title_ru(side: Side) -> str:
-    """Return the Russian display name of the system on `side`."""
-    return SYSTEM_NAMES[side][0]
-
-
-def title_en(side: Side) -> str:
-    """Return the English display name of the system on `side`."""
-    return SYSTEM_NAMES[side][1]
+def system_title(side: Side) -> Message:
+    """Return the display name of the system on `side`."""
+    return SYSTEM_NAMES[side]
 
 
 def error_for_status(
     side: Side, status: int, complaint: RemoteError, retry_after: float | None
 ) -> MedmostError:
     """Return the exception for an unexpected HTTP status."""
-    ru, en = SYSTEM_NAMES[side]
+    message = SYSTEM_NAMES[side]
     if status == 401:
         return Transient(
             "MM-SYS-TOKEN",
-            f"{ru}: новый токен не принят",
-            f"{en} rejected a newly issued token",
+            _("{reason} rejected a newly issued token").format(reason=message),
             arrived=False,
         )
     if status == 429:
@@ -58,14 +54,11 @@ def error_for_status(
     if status in (408, 425) or (status >= 500 and complaint.means is None):
         return Transient(
             "MM-SYS-DOWN",
-            f"{ru}: ошибка на стороне системы (код {status})",
-            f"{en} failed with status {status}",
+            _("{reason} failed with status {status}").format(reason=message, status=status),
             retry_after=retry_after,
         )
     if status < 400:
-        return invalid_response_error(
-            side, f"status {status} was not expected", f"неожиданный код ответа {status}"
-        )
+        return invalid_response_error(side, _("status {status} was not expected").format(status=status))
     if complaint.means == "wait":
         return retry_later_error(side, retry_after)
     # Status 423 means that a user has locked the record.
@@ -76,8 +69,9 @@ def error_for_status(
     if status == 403 and complaint.means is None:
         return Fatal(
             "MM-SYS-DENIED",
-            f"{ru}: доступ закрыт ({complaint.code}): {complaint.reason}",
-            f"{en} denies access ({complaint.code}): {complaint.reason}",
+            _("{message} denies access ({code}): {reason}").format(
+                message=message, code=complaint.code, reason=complaint.reason
+            ),
         )
     return rejection_error(side, complaint)
 
@@ -85,9 +79,7 @@ def error_for_status(
 def stale_error(side: Side) -> Stale:
     """Return the error for a write whose expected version is not the record's current version."""
     return Stale(
-        "MM-SYS-STALE",
-        f"{title_ru(side)}: запись уже изменилась",
-        f"{title_en(side)}: the record was modified concurrently",
+        "MM-SYS-STALE", _("{system}: the record was modified concurrently").format(system=system_title(side))
     )
 
 
@@ -101,8 +93,7 @@ def rejection_error(side: Side, complaint: RemoteError) -> Refused:
     """Return the error for a request that the system rejected permanently."""
     return Refused(
         "MM-SYS-REFUSED",
-        f"{title_ru(side)}: отказ ({complaint.code})",
-        f"{title_en(side)} refused ({complaint.code})",
+        _("{system} refused ({code})").format(system=system_title(side), code=complaint.code),
         said=complaint.code,
         reason=complaint.reason,
         field=complaint.field,
@@ -114,8 +105,9 @@ def unreachable_error(side: Side, cause: str) -> Transient:
     """Return the error for a failed connection attempt. The request cannot have taken effect."""
     return Transient(
         "MM-SYS-UNREACHABLE",
-        f"{title_ru(side)}: нет соединения",
-        f"{title_en(side)} cannot be reached ({cause})",
+        _("{system} cannot be reached{detail}").format(
+            system=system_title(side), detail=english_only(f" ({cause})")
+        ),
         arrived=False,
     )
 
@@ -124,8 +116,9 @@ def lost_response_error(side: Side, cause: str) -> Transient:
     """Return the error for a request that was sent but got no complete response. It may have taken effect."""
     return Transient(
         "MM-SYS-LOST",
-        f"{title_ru(side)}: ответ не получен",
-        f"{title_en(side)} did not return a complete response ({cause})",
+        _("{system} did not return a complete response{detail}").format(
+            system=system_title(side), detail=english_only(f" ({cause})")
+        ),
     )
 
 
@@ -149,8 +142,7 @@ def breaker_open_error(side: Side, seconds: float) -> Transient:
     """Return the error for a request that was not sent because the circuit breaker is open."""
     return Transient(
         "MM-SYS-BREAKER",
-        f"{title_ru(side)}: вызовы приостановлены после сбоев",
-        f"calls to {title_en(side)} are paused after failures",
+        _("calls to {system} are paused after failures").format(system=system_title(side)),
         retry_after=seconds,
         arrived=False,
     )
@@ -160,8 +152,7 @@ def local_limit_error(side: Side) -> Transient:
     """Return the error for a request that local limits delayed past its deadline. Nothing was sent."""
     return Transient(
         "MM-SYS-BUSY",
-        f"{title_ru(side)}: исчерпан лимит вызовов",
-        f"the configured rate limit for {title_en(side)} has been reached",
+        _("the configured rate limit for {system} has been reached").format(system=system_title(side)),
         arrived=False,
     )
 
@@ -170,8 +161,7 @@ def rate_limit_error(side: Side, retry_after: float | None) -> Transient:
     """Return the error for a request that exceeds the system's rate limit."""
     return Transient(
         "MM-SYS-LIMIT",
-        f"{title_ru(side)}: слишком много вызовов",
-        f"{title_en(side)} reported too many requests",
+        _("{system} reported too many requests").format(system=system_title(side)),
         retry_after=retry_after,
         arrived=False,
     )
@@ -185,17 +175,18 @@ def retry_later_error(side: Side, retry_after: float | None, refusal: Refused | 
     """
     return Transient(
         "MM-SYS-WAIT",
-        f"{title_ru(side)}: система просит повторить запрос позже",
-        f"{title_en(side)} requested a later retry",
+        _("{system} requested a later retry").format(system=system_title(side)),
         retry_after=retry_after,
         arrived=refusal is not None,
         refusal=refusal,
     )
 
 
-def invalid_response_error(side: Side, en: str, ru: str = "неожиданный вид ответа") -> Transient:
+def invalid_response_error(side: Side, message: Message) -> Transient:
     """Return the error for a malformed response. The message must describe the problem without any values."""
-    return Transient("MM-SYS-PAGE", f"{title_ru(side)}: {ru}", f"{title_en(side)}: {en}")
+    return Transient(
+        "MM-SYS-PAGE", verbatim("{system}: {reason}").format(system=system_title(side), reason=message)
+    )
 
 
 RESPONSE_TOO_LARGE = "MM-SYS-SIZE"
@@ -205,10 +196,9 @@ def too_large_error(side: Side, size: int) -> Transient:
     """Return the error for a response of at least `size` bytes, which exceeds the limit."""
     return Transient(
         RESPONSE_TOO_LARGE,
-        f"{title_ru(side)}: ответ слишком велик (не меньше {megabytes(size, 'ru')}, "
-        f"предел {megabytes(MAX_RESPONSE_BYTES, 'ru')})",
-        f"{title_en(side)}: the response is too large (at least {megabytes(size)}, "
-        f"the limit is {megabytes(MAX_RESPONSE_BYTES)})",
+        _("{system}: the response is too large (at least {size}, the limit is {max_response_bytes})").format(
+            system=system_title(side), size=megabytes(size), max_response_bytes=megabytes(MAX_RESPONSE_BYTES)
+        ),
     )
 
 
@@ -216,8 +206,9 @@ def wrong_environment_error(side: Side, found: str, expected: str) -> Fatal:
     """Return the error for a system that reports a different environment than the configured one."""
     return Fatal(
         "MM-SYS-ENVIRONMENT",
-        f"{title_ru(side)}: система называет себя «{found}», а в настройках «{expected}»: проверьте base_url",
-        f"{title_en(side)} reports environment `{found}` instead of `{expected}`: check base_url",
+        _("{system} reports environment `{found}` instead of `{expected}`: check base_url").format(
+            system=system_title(side), found=found, expected=expected
+        ),
     )
 
 
@@ -225,8 +216,9 @@ def credentials_error(side: Side, complaint: RemoteError) -> Fatal:
     """Return the error for a rejected authentication request."""
     return Fatal(
         "MM-SYS-CREDENTIALS",
-        f"{title_ru(side)}: учётные данные не приняты ({complaint.code})",
-        f"{title_en(side)} rejected the credentials ({complaint.code})",
+        _("{system} rejected the credentials ({code})").format(
+            system=system_title(side), code=complaint.code
+        ),
     )
 
 

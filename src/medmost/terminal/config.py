@@ -6,6 +6,9 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
 if TYPE_CHECKING:
     from medmost.config import Config
 
@@ -37,18 +40,21 @@ def print_config_warnings(config: Config) -> None:
     from medmost.config.validation import unusual_webhook_secrets
 
     for variable, suggestion in misspelled_variables(config, os.environ).items():
-        ru = f"Переменная {variable} не действует: такой настройки нет, есть {suggestion}"
-        _warn(ru, f"The variable {variable} has no effect: the setting is called {suggestion}")
-    for name in unusual_webhook_secrets(config):
-        ru = f"{name}: секрет записан не как whsec_ и base64; если система не примет его, вебхуков не будет"
-        en = (
-            f"{name}: the secret is not in the format whsec_ followed by base64; "
-            "if the system rejects it, no webhooks will be sent"
+        _warn(
+            _("The variable {variable} has no effect: the setting is called {suggestion}").format(
+                variable=variable, suggestion=suggestion
+            )
         )
-        _warn(ru, en)
+    for name in unusual_webhook_secrets(config):
+        _warn(
+            _(
+                "{name}: the secret is not in the format whsec_ followed by base64; "
+                "if the system rejects it, no webhooks will be sent"
+            ).format(name=name)
+        )
 
 
-def _warn(ru: str, en: str) -> None:
+def _warn(message: Message) -> None:
     from medmost.terminal.output import err, localized  # slow to import and rarely needed
 
-    err.print(localized(ru, en), markup=False)
+    err.print(localized(message), markup=False)

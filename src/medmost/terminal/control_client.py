@@ -17,6 +17,7 @@ import orjson
 from medmost.domain.errors import Fatal
 from medmost.files.access import reason
 from medmost.operations.progress import Progress
+from medmost.translation import gettext as _
 
 SOCKET = "medmost.sock"
 MAX_SOCKET_PATH_BYTES = 107
@@ -53,10 +54,10 @@ def message_line(message: dict[str, Any]) -> bytes:
         limit_mb = LINE_LIMIT // 1024**2
         raise Fatal(
             "MM-CLI-SIZE",
-            f"Команда или ответ на неё больше {limit_mb} МБ: передайте данные частями или остановите "
-            "medmost и повторите",
-            f"the command or its response exceeds {limit_mb} MB: "
-            "split the data into smaller parts, or stop medmost and run the command again",
+            _(
+                "the command or its response exceeds {limit_mb} MB: split the data into smaller parts, or "
+                "stop medmost and run the command again"
+            ).format(limit_mb=limit_mb),
         )
     return line + b"\n"
 
@@ -77,7 +78,7 @@ def ask(folder: Path, operation: str, args: dict[str, Any], progress: Progress) 
         except (FileNotFoundError, ConnectionRefusedError):
             return None
         except PermissionError as error:
-            raise Fatal("MM-CLI-FILE", *reason(folder / SOCKET, error, ours=True)) from error
+            raise Fatal("MM-CLI-FILE", reason(folder / SOCKET, error, ours=True)) from error
         with contextlib.suppress(ConnectionError), connection.makefile("rb") as lines:
             connection.sendall(request)
             for line in lines:
@@ -89,7 +90,5 @@ def ask(folder: Path, operation: str, args: dict[str, Any], progress: Progress) 
                 else:
                     return int(message["exit"]), message["result"]
     raise Fatal(
-        "MM-RUN-GONE",
-        "Работающий процесс medmost остановился, не закончив команду: повторите её",
-        "the running medmost stopped before the command finished: run the command again",
+        "MM-RUN-GONE", _("the running medmost stopped before the command finished: run the command again")
     )

@@ -20,6 +20,7 @@ from medmost.operations.progress import Progress
 from medmost.terminal.config import load_command_config
 from medmost.terminal.output import as_json, err, localized, print_error
 from medmost.terminal.progress import STEP_TITLES, show_progress
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.config import Config
@@ -103,8 +104,11 @@ def finish(
     else:
         as_json(result)
     if limit and isinstance(result, list) and len(result) >= limit:
-        ru = f"Показаны первые {len(result)}; список может быть длиннее, см. --limit"
-        err.print(localized(ru, f"Showing the first {len(result)}. There may be more; see --limit"))
+        err.print(
+            localized(
+                _("Showing the first {count}. There may be more; see --limit").format(count=len(result))
+            )
+        )
     raise typer.Exit(code)
 
 

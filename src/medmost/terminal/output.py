@@ -12,6 +12,7 @@ from rich.console import Console
 from rich.text import Text
 
 from medmost.domain.errors import MedmostError
+from medmost.translation import Message
 
 LOCALE_VARIABLES = ("LC_ALL", "LC_MESSAGES", "LANG")
 """The variables that select the language of messages, in POSIX order of precedence."""
@@ -44,14 +45,14 @@ def lang() -> Literal["ru", "en"]:
     return "ru"
 
 
-def localized(ru: str, en: str) -> str:
+def localized(message: Message) -> str:
     """Return the text for the current language."""
-    return ru if lang() == "ru" else en
+    return message.text(lang())
 
 
-def print_localized(ru: str, en: str, *, style: str = "") -> None:
+def print_localized(message: Message, *, style: str = "") -> None:
     """Print the text for the current language."""
-    out.print(localized(ru, en), style=style)
+    out.print(localized(message), style=style)
 
 
 def print_wrapped(prefix: str, text: str, *, prefix_style: str = "", style: str = "") -> None:

@@ -10,31 +10,32 @@ from typing import Final
 
 from medmost.operations.progress import Progress
 from medmost.terminal.output import err, lang, localized
+from medmost.translation import gettext as _
 
 FIRST_LINE_SECONDS = 2.0
 """Work that finishes sooner prints nothing if stderr is not a terminal."""
 LINE_INTERVAL_SECONDS = 5.0
 STEP_TITLES: Final = {
-    "audit": ("Сверка", "Reconciling"),
-    "backup": ("Резервное копирование", "Backing up"),
-    "backup.verify": ("Проверка резервной копии", "Verifying the backup"),
-    "bodies": ("Перешифрование записей", "Re-encrypting records"),
-    "check": ("Проверка систем", "Checking the systems"),
-    "dictionaries.load": ("Загрузка справочников", "Loading dictionaries"),
-    "documents.check": ("Проверка записей", "Checking records"),
-    "fhir": ("Запуск сервера FHIR", "Starting the FHIR server"),
-    "file": ("Чтение файла", "Reading the file"),
-    "indexes": ("Перестроение индексов", "Rebuilding indexes"),
-    "journal.verify": ("Проверка журнала аудита", "Verifying the audit log"),
-    "journal.write": ("Выгрузка журнала аудита", "Exporting the audit log"),
-    "migrate": ("Миграция", "Migrating"),
-    "move": ("Перенос базы данных", "Moving the database"),
-    "person.erase": ("Уничтожение данных", "Erasing data"),
-    "restore": ("Восстановление базы данных", "Restoring the database"),
-    "service": ("Запуск medmost", "Starting medmost"),
-    "simulator": ("Генерация тестовых данных", "Generating test data"),
-    "sync": ("Синхронизация", "Synchronizing"),
-    "users": ("Создание пользователей", "Creating users"),
+    "audit": _("Reconciling"),
+    "backup": _("Backing up"),
+    "backup.verify": _("Verifying the backup"),
+    "bodies": _("Re-encrypting records"),
+    "check": _("Checking the systems"),
+    "dictionaries.load": _("Loading dictionaries"),
+    "documents.check": _("Checking records"),
+    "fhir": _("Starting the FHIR server"),
+    "file": _("Reading the file"),
+    "indexes": _("Rebuilding indexes"),
+    "journal.verify": _("Verifying the audit log"),
+    "journal.write": _("Exporting the audit log"),
+    "migrate": _("Migrating"),
+    "move": _("Moving the database"),
+    "person.erase": _("Erasing data"),
+    "restore": _("Restoring the database"),
+    "service": _("Starting medmost"),
+    "simulator": _("Generating test data"),
+    "sync": _("Synchronizing"),
+    "users": _("Creating users"),
 }
 """The titles of steps that only commands display. An operation listed here is displayed as it starts."""
 
@@ -54,7 +55,7 @@ def show_progress(first_step: str | None = None) -> Iterator[Progress]:
 
 def _title(step: str) -> str:
     if step in STEP_TITLES:
-        return localized(*STEP_TITLES[step])
+        return localized(STEP_TITLES[step])
     from medmost.i18n.formatting import step_name  # slow to import, because it loads the catalog
 
     return step_name(step, lang())
@@ -63,7 +64,7 @@ def _title(step: str) -> str:
 def _amount(done: int, total: int | None) -> str:
     if not total:
         return str(done) if done else ""
-    return f"{done} {localized('из', 'of')} {total} ({min(100, done * 100 // total)} %)"
+    return f"{done} {localized(_('of'))} {total} ({min(100, done * 100 // total)} %)"
 
 
 @contextmanager

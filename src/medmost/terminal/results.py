@@ -11,36 +11,38 @@ from medmost.domain.pair_ids import format_pair_id
 from medmost.i18n.choices import PAIR_STATE_LABELS
 from medmost.terminal.formatting import display_name
 from medmost.terminal.output import lang, localized, out
+from medmost.translation import gettext as _
+from medmost.translation import pgettext
 
 CONFIRMATIONS: Final = {
-    "acknowledged": ("Подтверждено", "Acknowledged"),
-    "added": ("Добавлен пользователь", "User added"),
-    "applied": ("Применены новые сопоставления полей", "New mappings applied"),
-    "changed": ("Изменено", "Changed"),
-    "disabled": ("Учётная запись заблокирована", "Sign-in disabled"),
-    "dropped": ("Доставка отменена", "Delivery discarded"),
-    "enabled": ("Учётная запись разблокирована", "Sign-in enabled"),
-    "ended": ("Поля разблокированы", "Fields released"),
-    "file": ("Файл", "File"),
-    "forgotten": ("Сброшено связей с записями Госуслуг", "Pairings with Gosuslugi records removed"),
-    "judged": ("Разобрано", "Reviewed"),
-    "let_through": ("Пропущено изменений", "Changes allowed"),
-    "open_kind": ("Синхронизация возобновлена", "Synchronization resumed"),
-    "paused": ("Приостановлено", "Paused"),
-    "released": ("Синхронизация возобновлена", "Synchronization resumed"),
-    "resolved": ("Разрешён конфликт", "Conflict resolved"),
-    "resumed": ("Возобновлено", "Resumed"),
-    "retried": ("Поставлено в очередь на повтор", "Queued for retry"),
-    "revoked": ("Согласие отозвано, подключение", "Consent revoked, link"),
-    "signed": ("Подпись принята, документ", "Signature accepted, document"),
-    "run": ("Результат утверждён, запуск", "Signed off, run"),
+    "acknowledged": _("Acknowledged"),
+    "added": _("User added"),
+    "applied": _("New mappings applied"),
+    "changed": _("Changed"),
+    "disabled": _("Sign-in disabled"),
+    "dropped": _("Delivery discarded"),
+    "enabled": _("Sign-in enabled"),
+    "ended": _("Fields released"),
+    "file": _("File"),
+    "forgotten": _("Pairings with Gosuslugi records removed"),
+    "judged": _("Reviewed"),
+    "let_through": _("Changes allowed"),
+    "open_kind": _("Synchronization resumed"),
+    "paused": _("Paused"),
+    "released": _("Synchronization resumed"),
+    "resolved": _("Conflict resolved"),
+    "resumed": _("Resumed"),
+    "retried": _("Queued for retry"),
+    "revoked": _("Consent revoked, link"),
+    "signed": _("Signature accepted, document"),
+    "run": _("Signed off, run"),
 }
 
 
 OPERATIONS: Final = {
-    "create": ("создание", "create"),
-    "put": ("изменение", "change"),
-    "delete": ("удаление", "delete"),
+    "create": pgettext("results", "create"),
+    "put": _("change"),
+    "delete": pgettext("results", "delete"),
 }
 
 
@@ -49,7 +51,7 @@ def print_confirmation(result: dict[str, Any]) -> None:
     for name, value in result.items():
         if name in CONFIRMATIONS:
             items = value if isinstance(value, list) else [value]
-            out.print(f"{localized(*CONFIRMATIONS[name])}: {', '.join(map(_format_item, items)) or '–'}")
+            out.print(f"{localized(CONFIRMATIONS[name])}: {', '.join(map(_format_item, items)) or '–'}")
 
 
 def _format_item(item: Any) -> str:

@@ -17,6 +17,7 @@ from medmost.auth.sessions import Auth
 from medmost.auth.view_limits import RECORD_ROUTES
 from medmost.domain.errors import Fatal
 from medmost.i18n.names import Lang
+from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.console")
 SAFE_METHODS: Final = ("GET", "HEAD", "OPTIONS")
@@ -85,24 +86,18 @@ async def guard(connection: ASGIConnection[Any, Any, Any, Any], handler: BaseRou
         raise PermissionDeniedException
     if user.needs_code and not user.has_code and not handler.opt.get("own"):
         raise Fatal(
-            "MM-WEB-FACTOR",
-            "Ваша роль входит с кодом из приложения: настройте его на странице /own",
-            "your role requires a code from an authenticator app: set it up at /own",
+            "MM-WEB-FACTOR", _("your role requires a code from an authenticator app: set it up at /own")
         )
     if connection.scope["path_template"] in RECORD_ROUTES:
         await auth.count_record_view(
             user, connection.url.path, by_program=auth.cookie not in connection.cookies
         )
     if handler.opt.get("grave") and not user.fresh:
-        raise Fatal(
-            "MM-WEB-PROVE",
-            "Для этого действия ещё раз подтвердите, что это вы: /sign-in/again",
-            "this action requires you to confirm your identity: /sign-in/again",
-        )
+        raise Fatal("MM-WEB-PROVE", _("this action requires you to confirm your identity: /sign-in/again"))
 
 
 def _bearer_token(connection: ASGIConnection[Any, Any, Any, Any]) -> str | None:
-    scheme, _, token = connection.headers.get("authorization", "").partition(" ")
+    scheme, __, token = connection.headers.get("authorization", "").partition(" ")
     return token.strip() if scheme.lower() == "bearer" and token.strip() else None
 
 
@@ -148,8 +143,7 @@ def same_origin(request: WebRequest) -> bool:
 def _csrf_error() -> Fatal:
     return Fatal(
         "MM-WEB-CSRF",
-        "Запрос отправлен не из веб-консоли или страница устарела: обновите её",
-        "the request did not come from a console page, or the page has expired: open it again",
+        _("the request did not come from a console page, or the page has expired: open it again"),
     )
 
 

@@ -34,7 +34,7 @@ from medmost.i18n.journal_entries import act_name, actor_name, sentence
 from medmost.i18n.labels import Choices, Label, translate_label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
 from medmost.operations.conditions import Conditions
-from medmost.translation import Domain
+from medmost.translation import Domain, Message
 from medmost.web.banners import banners
 from medmost.web.confirmations import CONFIRMATION_LABELS
 from medmost.web.filters import kept_filters, list_address
@@ -84,7 +84,7 @@ def _local_time(context: Context, moment: float | str | None) -> str:
 
 
 @cache
-def _environment(titles: tuple[tuple[str, tuple[str, str]], ...] = ()) -> jinja2.Environment:
+def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environment:
     """Create the Jinja environment. `titles` contains the titles of the kinds that a deployment adds."""
     environment = jinja2.Environment(
         loader=jinja2.FileSystemLoader(template_directories()),

@@ -27,6 +27,7 @@ from medmost.systems.error_mapping import (
     stale_error,
     unreachable_error,
 )
+from medmost.translation import Message
 from support.memory.citizen import default_terms
 
 E = Side.EMIAS
@@ -35,7 +36,7 @@ E = Side.EMIAS
 @pytest.fixture
 def fhir() -> Iterator[None]:
     """Configure another system instead of EMIAS."""
-    set_system_titles({E: ("Сервер FHIR", "FHIR server")})
+    set_system_titles({E: Message("Сервер FHIR", "FHIR server")})
     yield
     set_system_titles({})
 
@@ -62,7 +63,7 @@ def user_facing_text() -> str:
     errors = [
         rejection_error(E, RemoteError("X", "")),
         stale_error(E),
-        invalid_response_error(E, "no list"),
+        invalid_response_error(E, Message("нет списка", "no list")),
         unreachable_error(E, "refused"),
     ]
     texts = [error.text(lang) for error in errors for lang in ("ru", "en")]

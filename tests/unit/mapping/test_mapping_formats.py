@@ -8,6 +8,7 @@ import pytest
 
 from medmost.mapping.formats import LENSES, dictionary
 from medmost.mapping.value_errors import BadValue, value_class
+from medmost.translation import EMPTY
 
 SAME: list[tuple[str, list[Any], Any]] = [
     ("text", ["Кабинет 3", " Кабинет\u00a03 "], "Кабинет 3"),
@@ -175,7 +176,7 @@ def test_canonical_value_is_written_in_wire_format(form: str, canonical: Any, wi
 
 
 def test_dictionary_maps_both_ways() -> None:
-    lens = dictionary({"single": ("Единого образца", "Новый"), "old": (1,)}, "", "")
+    lens = dictionary({"single": ("Единого образца", "Новый"), "old": (1,)}, EMPTY)
     assert [lens.read(wire_value) for wire_value in ("Единого образца", "Новый", 1, "1", "", None)] == [
         "single",
         "single",

@@ -6,6 +6,9 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final, Literal
 
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
 ContactMethod = Literal["mail", "telegram", "phone"]
 CONTACT_METHODS: Final[tuple[ContactMethod, ...]] = ("mail", "telegram", "phone")
 _MAIL: Final = re.compile(r"[\w.!#$%&'*+/=?^`{|}~-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+", re.ASCII)
@@ -20,39 +23,30 @@ _MAX_DIGITS: Final = 15
 class InvalidAddress(ValueError):
     """A validation error for an address, with a message in Russian and in English."""
 
-    def __init__(self, ru: str, en: str) -> None:
-        super().__init__(en)
-        self.ru, self.en = ru, en
+    def __init__(self, message: Message) -> None:
+        super().__init__(message.en)
+        self.ru, self.en = message
 
 
 def parse_email(text: str) -> str:
     """Validate and return an email address. Raise `InvalidAddress` if it is invalid."""
     if any(char.isspace() or char in ",;" for char in text):
-        raise InvalidAddress(
-            "здесь помещается один адрес, без пробелов и запятых: anna@example.ru",
-            "enter one address, without spaces or commas: anna@example.ru",
-        )
+        raise InvalidAddress(_("enter one address, without spaces or commas: anna@example.ru"))
     name, at, domain = text.rpartition("@")
     if not at or not name:
-        raise InvalidAddress(
-            "нет знака @ между именем и доменом: anna@example.ru",
-            "there is no @ between the name and the domain: anna@example.ru",
-        )
+        raise InvalidAddress(_("there is no @ between the name and the domain: anna@example.ru"))
     if non_ascii := next((char for char in text if not char.isascii()), ""):
         raise InvalidAddress(
-            f"«{non_ascii}» здесь не латинская буква: наберите адрес латиницей",
-            f"`{non_ascii}` is not a Latin letter; enter the address in Latin letters",
+            _("`{non_ascii}` is not a Latin letter; enter the address in Latin letters").format(
+                non_ascii=non_ascii
+            )
         )
     if "." not in domain.strip("."):
         raise InvalidAddress(
-            f"после @ нужен домен целиком, например {domain or 'example'}.ru",
-            f"enter the full domain after the @, such as {domain or 'example'}.ru",
+            _("enter the full domain after the @, such as {domain}.ru").format(domain=domain or "example")
         )
     if not _MAIL.fullmatch(text):
-        raise InvalidAddress(
-            "такого адреса почты не бывает; он пишется как anna@example.ru",
-            "invalid email address; use the format anna@example.ru",
-        )
+        raise InvalidAddress(_("invalid email address; use the format anna@example.ru"))
     return text
 
 
@@ -63,22 +57,15 @@ def parse_telegram(text: str) -> str:
         return name
     if _PHONE.fullmatch(text):
         raise InvalidAddress(
-            "это номер телефона, а нужен номер чата: его называет бот @userinfobot",
-            "this is a phone number; enter the chat ID, which you can get from @userinfobot",
+            _("this is a phone number; enter the chat ID, which you can get from @userinfobot")
         )
-    raise InvalidAddress(
-        "нужен номер чата, например 123456789, или имя канала: @duty_channel",
-        "enter a chat ID, such as 123456789, or a channel name, such as @duty_channel",
-    )
+    raise InvalidAddress(_("enter a chat ID, such as 123456789, or a channel name, such as @duty_channel"))
 
 
 def parse_phone(text: str) -> str:
     """Return a phone number in the form +79161234567. Raise `InvalidAddress` if it is invalid."""
     if not _PHONE.fullmatch(text):
-        raise InvalidAddress(
-            "в номере бывают только цифры: +7 916 123-45-67",
-            "a phone number must contain digits only: +7 916 123-45-67",
-        )
+        raise InvalidAddress(_("a phone number must contain digits only: +7 916 123-45-67"))
     digits = "".join(char for char in text if char.isdigit())
     if not text.startswith("+"):
         if len(digits) == _RU_DIGITS - 1:
@@ -87,9 +74,10 @@ def parse_phone(text: str) -> str:
             digits = f"7{digits[1:]}"
     if len(digits) != _RU_DIGITS if digits.startswith("7") else not _RU_DIGITS <= len(digits) <= _MAX_DIGITS:
         raise InvalidAddress(
-            f"в номере {len(digits)} цифр, а с кодом страны нужно {_RU_DIGITS}: +7 916 123-45-67",
-            f"the number has {len(digits)} digits; expected {_RU_DIGITS} including the country code:"
-            "+7 916 123-45-67",
+            _(
+                "the number has {count} digits; expected {ru_digits} including the country code:+7 916 "
+                "123-45-67"
+            ).format(count=len(digits), ru_digits=_RU_DIGITS)
         )
     return f"+{digits}"
 

@@ -10,19 +10,21 @@ from medmost.features.acceptance import requirements
 from medmost.features.acceptance.requirements import CheckFunction, Requirement
 from medmost.features.acceptance.sandbox import Workbench
 from medmost.mapping.compiler import KindMapping
+from medmost.translation import Message, pgettext
+from medmost.translation import gettext as _
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
-CheckText = tuple[str, str, str]
-Rows = list[tuple[str, CheckText, CheckText, CheckFunction]]
-APPEARS: tuple[CheckText, CheckText] = (
-    ("«{kind}»: запись, внесённая в {side}, появляется в другой системе", "внести, дождаться, сверить каждое поле", "одна запись у каждой стороны, все поля равны"),
-    ("{kind}: a record entered at {side} appears at the other system", "enter, wait, compare every field", "one record at each side, all fields equal"),
-)  # fmt: skip
-FOLLOWS: tuple[CheckText, CheckText] = (
-    ("«{kind}»: изменение в {side} переходит в другую систему", "изменить поля, дождаться, сверить каждое", "все поля равны, лишних записей нет"),
-    ("{kind}: a change at {side} crosses to the other system", "change fields, wait, compare each", "all fields equal, no further record"),
-)  # fmt: skip
-NAMES = {G: ("Госуслугах", "Gosuslugi"), E: ("ЕМИАС", "EMIAS")}
+APPEARS = (
+    _("{kind}: a record entered at {side} appears at the other system"),
+    _("enter, wait, compare every field"),
+    _("one record at each side, all fields equal"),
+)
+FOLLOWS = (
+    _("{kind}: a change at {side} crosses to the other system"),
+    _("change fields, wait, compare each"),
+    _("all fields equal, no further record"),
+)
+NAMES = {G: pgettext("acceptance", "Gosuslugi"), E: _("EMIAS")}
 
 ENTERED: list[tuple[Side, str, Callable[[Workbench], Fields]]] = [
     (E, "organization", lambda rig: rig.objects.organization()),
@@ -38,75 +40,114 @@ ENTERED: list[tuple[Side, str, Callable[[Workbench], Fields]]] = [
 """The system in which each test record is created. Requests are omitted because only applicants file them."""
 
 
-async def _linked(rig: Workbench) -> list[requirements.FailureText]:
+async def _linked(rig: Workbench) -> list[Message]:
     """Record consent for the two test patients, which is required before personal data is sent."""
     await rig.link(rig.objects.patient, rig.objects.neighbour)
     return []
 
 
-# fmt: off
-BEFORE: Rows = [
-    ("1.1",
-     ("Обе системы отвечают, подпись, ключи и токены приняты", "получить токены, прочесть по странице каждого типа данных", "ответы получены, образцы соответствуют сопоставлению полей"),
-     ("Both systems respond; signature, keys and tokens are accepted", "get tokens, read a page of each data type", "all requests succeed, and the samples match the field mappings"),
-     requirements._access),
-    ("2.0",
-     ("Согласия испытательных пациентов внесены", "подключить полисы двух пациентов", "их персональные данные разрешено передавать"),
-     ("The test patients' consents are entered", "link the policies of two patients", "their personal data may be transferred"),
-     _linked),
+BEFORE = [
+    Requirement(
+        "1.1",
+        _("Both systems respond; signature, keys and tokens are accepted"),
+        _("get tokens, read a page of each data type"),
+        _("all requests succeed, and the samples match the field mappings"),
+        requirements._access,
+    ),
+    Requirement(
+        "2.0",
+        _("The test patients' consents are entered"),
+        _("link the policies of two patients"),
+        _("their personal data may be transferred"),
+        _linked,
+    ),
 ]
-AFTER: Rows = [
-    ("3.10",
-     ("Изменение на Госуслугах поля, которым владеет ЕМИАС, отменяется", "изменить на Госуслугах краткое название организации, дождаться", "вернулось значение ЕМИАС"),
-     ("A change in Gosuslugi to a field that EMIAS owns is reverted", "change an organization's short name at Gosuslugi, wait", "the EMIAS value is restored"),
-     requirements._put_back),
-    ("4.1",
-     ("Заявления читаются и при записи не меняются", "прочесть по странице заявлений, перевести в общий вид и обратно", "ни одно поле не изменилось"),
-     ("Requests are read, and do not change when written", "read a page of requests, into the common form and back", "no field has changed"),
-     requirements._requests),
-    ("4.2",
-     ("Списки изменений показывают всё внесённое", "прочесть списки изменений с начала испытаний", "в них есть каждая внесённая запись"),
-     ("The lists of changes show all that was entered", "read the lists of changes since the tests began", "they contain every entered record"),
-     requirements._listed),
-    ("5.1",
-     ("Повторный опрос ничего не отправляет и не создаёт дублей", "дважды опросить обе системы, пересчитать записи по ключам", "ни одной записи в системы, один ключ — одна запись"),
-     ("Repeated polling sends nothing and creates no duplicates", "poll both systems twice, count records by key", "not a write, one record per key"),
-     requirements._nothing_twice),
-    ("5.2",
-     ("Повторный запрос с тем же ключом не создаёт второй записи", "отправить одно создание дважды", "обе системы назвали одну и ту же запись"),
-     ("A request repeated with its key makes no second record", "send one create twice", "both systems name the same record"),
-     requirements._same_key),
-    ("6.1",
-     ("Неполная запись в Госуслугах получает понятный отказ", "внести полис без фамилии и даты рождения", "отказ с кодом и описанием причины"),
-     ("Gosuslugi rejects an incomplete record with a clear error", "enter a policy without surname and birth date", "rejected with a code and a description"),
-     requirements.refuses(G)),
-    ("6.2",
-     ("Неполная запись в ЕМИАС получает понятный отказ", "внести полис без фамилии и даты рождения", "отказ с кодом и описанием причины"),
-     ("EMIAS rejects an incomplete record with a clear error", "enter a policy without surname and birth date", "rejected with a code and a description"),
-     requirements.refuses(E)),
-    ("6.3",
-     ("Занятое время: запись на Госуслугах отклонена с причиной", "закрыть время в ЕМИАС, записать на него пациента на Госуслугах", "запись отклонена, причина названа"),
-     ("A Gosuslugi appointment for a taken slot is rejected with a reason", "close a slot in EMIAS, book it in Gosuslugi", "the appointment is rejected with a reason"),
-     requirements._slot_taken),
-    ("7.1",
-     ("Без согласия персональные данные не передаются", "внести в ЕМИАС запись на приём пациента без согласия, дождаться обмена", "на Госуслугах его нет"),
-     ("Personal data is not transferred without consent", "enter a visit at EMIAS for a patient without consent, wait", "it is not at Gosuslugi"),
-     requirements._no_consent),
-    ("8.1",
-     ("После перерыва связи всё доставлено один раз", "закрыть связь с ЕМИАС, внести запись на приём на Госуслугах, открыть связь", "в ЕМИАС одна запись на приём, все поля равны"),
-     ("After an outage all is delivered, once", "cut EMIAS off, enter a visit at Gosuslugi, let EMIAS back", "one visit at EMIAS, all fields equal"),
-     requirements._outage),
-    ("9.1",
-     ("Удаление в ЕМИАС передаётся на Госуслуги", "удалить прививку в ЕМИАС, дождаться", "на Госуслугах её нет"),
-     ("A deletion in EMIAS is transferred to Gosuslugi", "delete a vaccination at EMIAS, wait", "it is not at Gosuslugi"),
-     requirements._delete),
-    ("9.2",
-     ("Поле изменено в обеих системах: решает оператор, данные не перезаписаны", "указать в системах разные фамилии для одного полиса", "ничего не отправлено, конфликт ожидает решения"),
-     ("Both systems changed a field: an operator decides, nothing is overwritten", "enter different surnames in one policy", "nothing is sent, and the conflict needs review"),
-     requirements._conflict),
+AFTER = [
+    Requirement(
+        "3.10",
+        _("A change in Gosuslugi to a field that EMIAS owns is reverted"),
+        _("change an organization's short name at Gosuslugi, wait"),
+        _("the EMIAS value is restored"),
+        requirements._put_back,
+    ),
+    Requirement(
+        "4.1",
+        _("Requests are read, and do not change when written"),
+        _("read a page of requests, into the common form and back"),
+        _("no field has changed"),
+        requirements._requests,
+    ),
+    Requirement(
+        "4.2",
+        _("The lists of changes show all that was entered"),
+        _("read the lists of changes since the tests began"),
+        _("they contain every entered record"),
+        requirements._listed,
+    ),
+    Requirement(
+        "5.1",
+        _("Repeated polling sends nothing and creates no duplicates"),
+        _("poll both systems twice, count records by key"),
+        _("not a write, one record per key"),
+        requirements._nothing_twice,
+    ),
+    Requirement(
+        "5.2",
+        _("A request repeated with its key makes no second record"),
+        _("send one create twice"),
+        _("both systems name the same record"),
+        requirements._same_key,
+    ),
+    Requirement(
+        "6.1",
+        _("Gosuslugi rejects an incomplete record with a clear error"),
+        _("enter a policy without surname and birth date"),
+        _("rejected with a code and a description"),
+        requirements.refuses(G),
+    ),
+    Requirement(
+        "6.2",
+        _("EMIAS rejects an incomplete record with a clear error"),
+        _("enter a policy without surname and birth date"),
+        _("rejected with a code and a description"),
+        requirements.refuses(E),
+    ),
+    Requirement(
+        "6.3",
+        _("A Gosuslugi appointment for a taken slot is rejected with a reason"),
+        _("close a slot in EMIAS, book it in Gosuslugi"),
+        _("the appointment is rejected with a reason"),
+        requirements._slot_taken,
+    ),
+    Requirement(
+        "7.1",
+        _("Personal data is not transferred without consent"),
+        _("enter a visit at EMIAS for a patient without consent, wait"),
+        _("it is not at Gosuslugi"),
+        requirements._no_consent,
+    ),
+    Requirement(
+        "8.1",
+        _("After an outage all is delivered, once"),
+        _("cut EMIAS off, enter a visit at Gosuslugi, let EMIAS back"),
+        _("one visit at EMIAS, all fields equal"),
+        requirements._outage,
+    ),
+    Requirement(
+        "9.1",
+        _("A deletion in EMIAS is transferred to Gosuslugi"),
+        _("delete a vaccination at EMIAS, wait"),
+        _("the vaccination is not in Gosuslugi"),
+        requirements._delete,
+    ),
+    Requirement(
+        "9.2",
+        _("Both systems changed a field: an operator decides, nothing is overwritten"),
+        _("enter different surnames in one policy"),
+        _("nothing is sent, and the conflict needs review"),
+        requirements._conflict,
+    ),
 ]
-"""Each requirement's ID, its text, method and expected result in both languages, and its test function."""
-# fmt: on
 
 
 def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
@@ -114,7 +155,7 @@ def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
 
     IDs are stable, so reports from different runs can be compared.
     """
-    access, consents = (Requirement(*row) for row in BEFORE)
+    access, consents = BEFORE
     yield access
     for number, (side, kind, make_fields) in enumerate(ENTERED, 1):
         if kind == "visit" and side is E:
@@ -126,25 +167,12 @@ def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
         yield _of_kind(
             f"3.{number}", FOLLOWS, side, mappings[kind].kind, requirements.follows(side, kind, make_fields)
         )
-    for row in AFTER:
-        yield Requirement(*row)
+    yield from AFTER
 
 
 def _of_kind(
-    id_: str, words: tuple[CheckText, CheckText], side: Side, kind: Kind, act: CheckFunction
+    id_: str, texts: tuple[Message, Message, Message], side: Side, kind: Kind, act: CheckFunction
 ) -> Requirement:
-    """Build a requirement for a kind from `words`: the text, method and result in both languages.
-
-    The text is a template that takes the kind and the side.
-    """
-    (first_ru, *ru), (first_en, *en) = words
-    place_ru, place_en = NAMES[side]
-    return Requirement(
-        id_,
-        (first_ru.format(kind=kind.title_ru, side=place_ru), ru[0], ru[1]),
-        (first_en.format(kind=kind.title_en, side=place_en), en[0], en[1]),
-        act,
-    )
-
-
-# ruff: noqa: E501  # one requirement a line reads like the table that it is
+    """Build a requirement from its text, method and result. The text takes the kind and the side."""
+    text, method, expected = texts
+    return Requirement(id_, text.format(kind=kind.title, side=NAMES[side]), method, expected, act)

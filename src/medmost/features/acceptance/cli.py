@@ -13,7 +13,9 @@ from medmost.features.acceptance.schemas import AcceptSystems
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import localized, out
+from medmost.terminal.output import lang, localized, out
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 
 def accept(
@@ -49,14 +51,10 @@ def accept(
 def _show(result: dict[str, Any]) -> None:
     for requirement in result["tried"]:
         mark = ("✗", "red") if requirement["troubles"] else ("✓", "green")
-        out.print(
-            Text.assemble(
-                mark, f" {requirement['id']} {localized(requirement['ru'][0], requirement['en'][0])}"
-            )
-        )
-        for ru, en in requirement["troubles"]:
-            out.print(f"    {localized(ru, en)}")
-    good = localized("Испытания пройдены", "The tests passed")
-    out.print(good if result["passed"] else localized("Испытания не пройдены", "The tests failed"))
+        out.print(Text.assemble(mark, f" {requirement['id']} {requirement[lang()][0]}"))
+        for message in requirement["troubles"]:
+            out.print(f"    {localized(Message(*message))}")
+    good = localized(_("The tests passed"))
+    out.print(good if result["passed"] else localized(_("The tests failed")))
     for name in result.get("files", ()):
         out.print(name)

@@ -11,6 +11,7 @@ from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Observation
 from medmost.systems.contract import Accepted, Cursor, Page, System, Unready, Write
 from medmost.systems.proxy import SystemProxy
+from medmost.translation import gettext as _
 
 CUT = "MM-ACPT-CUT"
 
@@ -39,8 +40,7 @@ class TestRecordsOnly(SystemProxy):
         if not isinstance(result, Observation):
             raise Refused(
                 "MM-ACPT-LATER",
-                "система ответила «позже»",
-                "the system answered «later»",
+                _("the system answered «later»"),
                 said="accepted",
                 reason="",
             )
@@ -131,4 +131,4 @@ class TestRecordsOnly(SystemProxy):
 
     def _reach(self) -> None:
         if self.cut:
-            raise Transient(CUT, "связь прервана программой испытаний", "cut by the programme", arrived=False)
+            raise Transient(CUT, _("cut by the programme"), arrived=False)

@@ -13,60 +13,49 @@ from medmost.domain.errors import Fatal
 from medmost.files.access import reason
 from medmost.files.reports import page
 from medmost.i18n.system_titles import TitledTexts
+from medmost.translation import gettext as _
 
 WORDS = {
-    "ru": {
-        "title": "Протокол испытаний medmost", "passed": "Испытания пройдены",
-        "failed": "Испытания не пройдены",
-        "when": "Проведены", "where": "Среда", "version": "Версия medmost",
-        "mapping": "Хеш сопоставления полей",
-        "tag": "Метка прогона", "id": "№", "requirement": "Требование", "method": "Метод",
-        "expected": "Ожидается",
-        "result": "Результат", "seconds": "с", "holds": "выполнено", "fails": "не выполнено",
-        "scope": "Состав",
-        "all": "вся программа", "read": "только чтение", "signed": "Провёл (должность, подпись, дата)",
-        "accepted": "Принял (должность, подпись, дата)", "address": "Адрес",
-        "stage": "Вид испытаний (ГОСТ Р 59792-2021)", "trial": "предварительные", "final": "приёмочные",
-        "object": "Объект испытаний", "purpose": "Цель испытаний", "requirements": "Требования к программе",
-        "documents": "Требования к программной документации", "means": "Средства и порядок испытаний",
-        "methods": "Методы испытаний и результаты",
-        "object_text": "medmost — обмен записями между Госуслугами и ЕМИАС.",
-        "purpose_text": "Убедиться, что записи передаются между системами без искажений, "
-                        "по одному разу и только с согласия.",
-        "requirements_text": "Перечислены под своими номерами в разделе 6; всего:",
-        "documents_text": "Руководство и сопоставление полей соответствуют испытанной версии "
-                          "(medmost mapping docs).",
-        "means_text": "Команда medmost accept на указанных адресах. "
-                      "Испытательные записи вносятся по порядку номеров и "
-                      "затем удаляются; невыполненное требование не останавливает следующих.",
-    },
-    "en": {
-        "title": "medmost test protocol", "passed": "The tests are passed",
-        "failed": "The tests are not passed",
-        "when": "Carried out", "where": "Environment", "version": "Version of medmost",
-        "mapping": "Mapping hash",
-        "tag": "Tag of the run", "id": "No.", "requirement": "Requirement", "method": "Method",
-        "expected": "Expected",
-        "result": "Result", "seconds": "s", "holds": "holds", "fails": "does not hold", "scope": "Scope",
-        "all": "the whole programme", "read": "reading only",
-        "signed": "Carried out by (position, signature, date)",
-        "accepted": "Accepted by (position, signature, date)", "address": "Address",
-        "stage": "Stage of testing (GOST R 59792-2021)", "trial": "preliminary", "final": "acceptance",
-        "object": "Object of the tests", "purpose": "Purpose of the tests", "requirements": "Requirements",
-        "documents": "Requirements for the documentation", "means": "Means and order of the tests",
-        "methods": "Methods of the tests and results",
-        "object_text": "medmost: the exchange of records between Gosuslugi and EMIAS.",
-        "purpose_text": "To verify that records are transferred intact, exactly once "
-                        "and only with consent.",
-        "requirements_text": "Listed under their numbers in section 6; in all:",
-        "documents_text": "The manual and field mappings match the tested version (medmost "
-                          "mapping docs).",
-        "means_text": "The command medmost accept at the addresses named. "
-                      "Test records are entered in the order of "
-                      "numbers and removed afterwards; a requirement that fails does not stop "
-                      "those after it.",
-    },
-}  # fmt: skip
+    "title": _("medmost test protocol"),
+    "passed": _("The tests are passed"),
+    "failed": _("The tests are not passed"),
+    "when": _("Carried out"),
+    "where": _("Environment"),
+    "version": _("Version of medmost"),
+    "mapping": _("Mapping hash"),
+    "tag": _("Tag of the run"),
+    "id": _("No."),
+    "requirement": _("Requirement"),
+    "method": _("Method"),
+    "expected": _("Expected"),
+    "result": _("Result"),
+    "seconds": _("s"),
+    "holds": _("holds"),
+    "fails": _("does not hold"),
+    "scope": _("Scope"),
+    "all": _("the whole programme"),
+    "read": _("reading only"),
+    "signed": _("Carried out by (position, signature, date)"),
+    "accepted": _("Accepted by (position, signature, date)"),
+    "address": _("Address"),
+    "stage": _("Stage of testing (GOST R 59792-2021)"),
+    "trial": _("preliminary"),
+    "final": _("acceptance"),
+    "object": _("Object of the tests"),
+    "purpose": _("Purpose of the tests"),
+    "requirements": _("Requirements"),
+    "documents": _("Requirements for the documentation"),
+    "means": _("Means and order of the tests"),
+    "methods": _("Methods of the tests and results"),
+    "object_text": _("medmost: the exchange of records between Gosuslugi and EMIAS."),
+    "purpose_text": _("To verify that records are transferred intact, exactly once and only with consent."),
+    "requirements_text": _("Listed under their numbers in section 6; in all:"),
+    "documents_text": _("The manual and field mappings match the tested version (medmost mapping docs)."),
+    "means_text": _(
+        "The command medmost accept at the addresses named. Test records are entered in the order of "
+        "numbers and removed afterwards; a requirement that fails does not stop those after it."
+    ),
+}
 
 
 def write_protocol(protocol: Mapping[str, Any], facts: Mapping[str, str], folder: Path) -> list[str]:
@@ -86,9 +75,9 @@ def write_protocol(protocol: Mapping[str, Any], facts: Mapping[str, str], folder
         for name, raw in files.items():
             (folder / name).write_bytes(raw)
     except OSError as error:
-        ru, en = reason(folder, error)
+        message = reason(folder, error)
         raise Fatal(
-            "MM-CLI-FILE", f"протокол не записан: {ru}", f"the protocol was not written: {en}"
+            "MM-CLI-FILE", _("the protocol was not written: {reason}").format(reason=message)
         ) from error
     return list(files)
 
@@ -99,7 +88,7 @@ def _page(protocol: Mapping[str, Any], facts: Mapping[str, str], lang: str) -> s
         "medmost.features.acceptance",
         told=protocol,
         facts=facts,
-        words=TitledTexts(WORDS[lang]),
+        words=TitledTexts({name: word.text(lang) for name, word in WORDS.items()}),
         lang=lang,
         place=0 if lang == "ru" else 1,
     )
@@ -117,6 +106,6 @@ def _junit(protocol: Mapping[str, Any]) -> bytes:
             suite, "testcase", classname="accept", name=name, time=str(result["seconds"])
         )
         if result["troubles"]:
-            messages = [en for _, en in result["troubles"]]
+            messages = [en for __, en in result["troubles"]]
             ElementTree.SubElement(case, "failure", message=messages[0]).text = "\n".join(messages)
     return bytes(ElementTree.tostring(suite, encoding="utf-8", xml_declaration=True))

@@ -17,19 +17,21 @@ from medmost.features.checks.connectivity import check
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.logging import correlation
 from medmost.systems.contract import whole
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
-FailureText = tuple[str, str]
-"""A failure message in Russian and English. It names kinds, fields and codes, but never contains values."""
-CheckFunction = Callable[[Workbench], Awaitable[list[FailureText]]]
+CheckFunction = Callable[[Workbench], Awaitable[list[Message]]]
+"""A check. Its failure messages name kinds, fields and codes, but never contain values."""
 
 
 class Requirement(msgspec.Struct, frozen=True):
-    """A requirement with a stable ID. `ru` and `en` contain its text, method and expected result."""
+    """A requirement with a stable ID, and the method and expected result of its test."""
 
     id: str
-    ru: tuple[str, str, str]
-    en: tuple[str, str, str]
+    text: Message
+    method: Message
+    expected: Message
     act: CheckFunction
 
 
@@ -38,20 +40,17 @@ def carried(kind: Kind) -> list[str]:
     return [field.name for field in kind.fields if field.only is None]
 
 
-async def same_at_both(rig: Workbench, kind: str, entered: Fields) -> list[FailureText]:
+async def same_at_both(rig: Workbench, kind: str, entered: Fields) -> list[Message]:
     """Check that each system has exactly one such record, with the field values that were entered."""
     names, failures = carried(rig.context.mappings[kind].kind), []
     for side in BOTH:
         found = await rig.shown(side, kind, entered)
         if len(found) != 1:
             failures.append(
-                (
-                    f"{kind}: у {side} записей {len(found)}, а не одна",
-                    f"{kind}: {len(found)} at {side}, not one",
-                )
+                _("{kind}: {count} at {system}, not one").format(kind=kind, count=len(found), system=side)
             )
         failures += [
-            (f"{kind}.{name}: у {side} не то, что введено", f"{kind}.{name}: not as entered at {side}")
+            _("{kind}.{name}: not as entered at {system}").format(kind=kind, name=name, system=side)
             for fields in list(found.values())[:1]
             for name in differing(entered, fields, names)
         ]
@@ -61,7 +60,7 @@ async def same_at_both(rig: Workbench, kind: str, entered: Fields) -> list[Failu
 def crosses(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> CheckFunction:
     """Return a test that a record created in `side` appears in both systems with all its fields."""
 
-    async def act(rig: Workbench) -> list[FailureText]:
+    async def act(rig: Workbench) -> list[Message]:
         entered = made(rig)
         rig.refs[f"{side} {kind}"] = await rig.enter(side, kind, entered)
         await rig.level(kind)
@@ -73,7 +72,7 @@ def crosses(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> Check
 def follows(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> CheckFunction:
     """Return a test that a later change in `side` is propagated to the other system."""
 
-    async def act(rig: Workbench) -> list[FailureText]:
+    async def act(rig: Workbench) -> list[Message]:
         changed = CHANGES[kind]
         await rig.change(side, kind, rig.refs[f"{side} {kind}"], changed)
         await rig.level(kind)
@@ -83,18 +82,18 @@ def follows(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> Check
 
 
 # ---------------------------------------------------------------- individual requirements
-async def _access(rig: Workbench) -> list[FailureText]:
+async def _access(rig: Workbench) -> list[Message]:
     report = await check(rig.context.mappings, rig.ends, environment="stand")
     reachable = {finding.system for finding in report.findings if finding.code == "MM-CHECK-REACHABLE"}
     rig.silent = [side for side in BOTH if side not in reachable]
     return [
-        (f"{finding.system}: {finding.ru}", f"{finding.system}: {finding.en}")
+        verbatim("{system}: {finding}").format(system=finding.system, finding=finding)
         for finding in report.findings
         if finding.severity == "problem"
     ]
 
 
-async def _requests(rig: Workbench) -> list[FailureText]:
+async def _requests(rig: Workbench) -> list[Message]:
     """Check that existing requests survive a mapping round trip, because only applicants can file them."""
     mapping, failures = rig.context.mappings["request"], []
     for side in BOTH:
@@ -102,11 +101,11 @@ async def _requests(rig: Workbench) -> list[FailureText]:
             listed = [await whole(rig.ends[side], record) for record in page.observations]
             bodies = [record.doc for record in listed if record is not None and record.doc is not None]
             readings = [(body, mapping.read(side, body)) for body in bodies]
-            bad = [reading for _, reading in readings if reading.problems]
+            bad = [reading for __, reading in readings if reading.problems]
             if 2 * len(bad) > len(bodies):
                 numbers = f"{len(bad)}/{len(bodies)}"
                 failures.append(
-                    (f"request: у {side} не читается {numbers}", f"request: {numbers} unreadable at {side}")
+                    _("request: {numbers} unreadable at {system}").format(numbers=numbers, system=side)
                 )
             for body, reading in readings:
                 again = (
@@ -115,33 +114,27 @@ async def _requests(rig: Workbench) -> list[FailureText]:
                     else reading
                 )
                 failures += [
-                    (
-                        f"request.{name}: у {side} меняется при записи",
-                        f"request.{name}: changes when written at {side}",
-                    )
+                    _("request.{name}: changes when written at {system}").format(name=name, system=side)
                     for name in differing(reading.fields, again.fields, carried(mapping.kind))
                 ]
             break
     return failures
 
 
-async def _listed(rig: Workbench) -> list[FailureText]:
+async def _listed(rig: Workbench) -> list[Message]:
     """Check that every test record appears in the change feed, on which synchronization depends."""
     failures = []
     for side, system in rig.systems.items():
-        for kind in dict.fromkeys(kind for kind, _ in system.made):
+        for kind in dict.fromkeys(kind for kind, __ in system.made):
             listed = {record.ref async for record in system.changed(kind)}
             if not {ref for created_kind, ref in system.made if created_kind == kind} <= listed:
                 failures.append(
-                    (
-                        f"{kind}: список изменений {side} неполон",
-                        f"{kind}: the list of changes in {side} is incomplete",
-                    )
+                    _("{kind}: the list of changes in {system} is incomplete").format(kind=kind, system=side)
                 )
     return failures
 
 
-async def _put_back(rig: Workbench) -> list[FailureText]:
+async def _put_back(rig: Workbench) -> list[Message]:
     """Check that a change to an organization in Gosuslugi is reverted, because EMIAS is authoritative."""
     (ref,) = await rig.shown(G, "organization", rig.objects.organization())
     await rig.change(G, "organization", ref, {"short_name": "Не то"})
@@ -149,10 +142,10 @@ async def _put_back(rig: Workbench) -> list[FailureText]:
     return await same_at_both(rig, "organization", rig.objects.organization() | CHANGES["organization"])
 
 
-async def _nothing_twice(rig: Workbench) -> list[FailureText]:
+async def _nothing_twice(rig: Workbench) -> list[Message]:
     failures = []
     if writes := await rig.level() + await rig.level():
-        failures.append((f"при равных записях отправлено {writes}", f"{writes} writes for records in sync"))
+        failures.append(_("{writes} writes for records in sync").format(writes=writes))
     for side, system in rig.systems.items():
         counts: dict[tuple[str, str], int] = {}
         for kind, ref in system.made:
@@ -166,14 +159,14 @@ async def _nothing_twice(rig: Workbench) -> list[FailureText]:
             if key is not None:
                 counts[kind, key] = counts.get((kind, key), 0) + 1
         failures += [
-            (f"{kind}: у {side} одна запись {times} раза", f"{kind}: one record {times} times at {side}")
-            for (kind, _), times in counts.items()
+            _("{kind}: one record {times} times at {system}").format(kind=kind, times=times, system=side)
+            for (kind, __), times in counts.items()
             if times > 1
         ]
     return failures
 
 
-async def _same_key(rig: Workbench) -> list[FailureText]:
+async def _same_key(rig: Workbench) -> list[Message]:
     """Check that repeating a create with the same idempotency key produces a single record."""
     failures = []
     for side in BOTH:
@@ -181,14 +174,9 @@ async def _same_key(rig: Workbench) -> list[FailureText]:
             rig.objects.policy(rig.objects.stranger) | {"snils": None},
             f"acpt-{rig.objects.tag}-{side}",
         )
-        refs = {await rig.enter(side, "policy", fields, key) for _ in range(2)}
+        refs = {await rig.enter(side, "policy", fields, key) for __ in range(2)}
         if len(refs) != 1:
-            failures.append(
-                (
-                    f"{side}: повтор запроса создал вторую запись",
-                    f"{side}: a repeated request made a second record",
-                )
-            )
+            failures.append(_("{system}: a repeated request made a second record").format(system=side))
     await rig.level()
     return failures
 
@@ -196,20 +184,20 @@ async def _same_key(rig: Workbench) -> list[FailureText]:
 def refuses(side: Side) -> CheckFunction:
     """Return a test that a record without its required fields is rejected with a code and a reason."""
 
-    async def act(rig: Workbench) -> list[FailureText]:
+    async def act(rig: Workbench) -> list[Message]:
         fields = {**rig.objects.policy(rig.objects.stranger), "last_name": None, "birth_date": None}
         try:
             await rig.enter(side, "policy", fields)
         except Refused as refused:
             if refused.said and refused.reason.strip():
                 return []
-            return [(f"{side}: отказ без кода или слов", f"{side}: refused without a code or words")]
-        return [(f"{side}: неполная запись принята", f"{side}: an incomplete record was accepted")]
+            return [_("{system}: refused without a code or words").format(system=side)]
+        return [_("{system}: an incomplete record was accepted").format(system=side)]
 
     return act
 
 
-async def _slot_taken(rig: Workbench) -> list[FailureText]:
+async def _slot_taken(rig: Workbench) -> list[Message]:
     """Check that booking a slot that is closed in EMIAS results in a rejected visit in Gosuslugi."""
     await rig.enter(E, "slot", rig.objects.slot(10) | {"status": "closed"})
     ref = await rig.enter(G, "visit", rig.objects.visit(rig.objects.neighbour, 10))
@@ -221,16 +209,11 @@ async def _slot_taken(rig: Workbench) -> list[FailureText]:
         else rig.context.mappings["visit"].read(G, record.doc).fields
     )
     if fields.get("status") != "rejected" or not fields.get("cancel_reason"):
-        return [
-            (
-                "visit: занятое время не отклонено с причиной",
-                "visit: a taken hour was not rejected with a reason",
-            )
-        ]
+        return [_("visit: a taken hour was not rejected with a reason")]
     return []
 
 
-async def _conflict(rig: Workbench) -> list[FailureText]:
+async def _conflict(rig: Workbench) -> list[Message]:
     """Check that conflicting changes to a field are held for manual review and overwrite nothing."""
     for side, name in ((G, "Первая"), (E, "Вторая")):
         (ref,) = await rig.shown(side, "policy", rig.objects.policy(rig.objects.patient))
@@ -238,27 +221,20 @@ async def _conflict(rig: Workbench) -> list[FailureText]:
     writes = await rig.level("policy")
     states = await rig.states("policy")
     if writes or not states.get("conflict"):
-        return [
-            (
-                "policy: конфликт не передан оператору на проверку",
-                "policy: a conflict was not held for review",
-            )
-        ]
+        return [_("policy: a conflict was not held for review")]
     return []
 
 
-async def _no_consent(rig: Workbench) -> list[FailureText]:
+async def _no_consent(rig: Workbench) -> list[Message]:
     entered = rig.objects.visit(rig.objects.stranger, 5)
     await rig.enter(E, "visit", entered)
     await rig.level("visit")
     if await rig.shown(G, "visit", entered):
-        return [
-            ("visit: без согласия запись ушла на Госуслуги", "visit: crossed to Gosuslugi without consent")
-        ]
+        return [_("visit: crossed to Gosuslugi without consent")]
     return []
 
 
-async def _outage(rig: Workbench) -> list[FailureText]:
+async def _outage(rig: Workbench) -> list[Message]:
     """Check that a visit booked in Gosuslugi during an EMIAS outage is delivered exactly once afterward."""
     entered = rig.objects.visit(rig.objects.patient, 8)
     rig.systems[E].cut = True
@@ -272,41 +248,26 @@ async def _outage(rig: Workbench) -> list[FailureText]:
     return await same_at_both(rig, "visit", entered)
 
 
-async def _delete(rig: Workbench) -> list[FailureText]:
+async def _delete(rig: Workbench) -> list[Message]:
     ref = rig.refs[f"{E} vaccination"]
     await rig.systems[E].remove("vaccination", ref, f"acpt-{rig.objects.tag}-d")
     await rig.level("vaccination")
     if await rig.shown(G, "vaccination", rig.objects.vaccination()):
-        return [
-            (
-                apply_system_titles("vaccination: удалённое в ЕМИАС осталось на Госуслугах"),
-                apply_system_titles("vaccination: deleted at EMIAS, still at Gosuslugi"),
-            )
-        ]
+        return [_("vaccination: deleted at EMIAS, still at Gosuslugi").map(apply_system_titles)]
     return []
 
 
-async def carry_out(requirement: Requirement, rig: Workbench) -> list[FailureText]:
+async def carry_out(requirement: Requirement, rig: Workbench) -> list[Message]:
     """Test one requirement and return its failures, including errors raised by a system or a test step."""
     if rig.silent:
-        return [
-            (f"не испытано: {side} не отвечает", f"not tried: {side} is not responding")
-            for side in rig.silent
-        ]
+        return [_("not tried: {system} is not responding").format(system=side) for side in rig.silent]
     started = time.monotonic()
     if rig.waited > LONGEST or started - rig.began > WHOLE:
-        return [
-            ("не испытано: системы отвечают слишком медленно", "not tried: the systems respond too slowly")
-        ]
+        return [_("not tried: the systems respond too slowly")]
     try:
         return await requirement.act(rig)
     except MedmostError as error:
         rig.waited += time.monotonic() - started if isinstance(error, Transient) else 0.0
-        return [(error.text("ru"), error.text("en"))]
+        return [Message(error.text("ru"), error.text("en"))]
     except (LookupError, ValueError):
-        return [
-            (
-                "нет записи, которую должно было оставить прежнее требование",
-                "a former requirement left no record",
-            )
-        ]
+        return [_("a former requirement left no record")]

@@ -18,6 +18,8 @@ from medmost.features.acceptance.schemas import RequirementResult
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 READ_ONLY = ("1.1", "4.1")
 """The requirements that write nothing, and so are safe to test in production."""
@@ -44,7 +46,7 @@ async def accept(
     *,
     read_only: bool = False,
     patience: float = DELIVERY_TIMEOUT_SECONDS,
-    progress: Callable[[str, int, int | None], None] = lambda *_: None,
+    progress: Callable[[str, int, int | None], None] = lambda *__: None,
 ) -> Protocol:
     """Test every requirement in order, continuing after failures.
 
@@ -65,23 +67,25 @@ async def accept(
                 started = time.monotonic()
                 failures = await carry_out(requirement, rig)
                 seconds = round(time.monotonic() - started, 2)
-                ru, en = _titled(requirement.ru), _titled(requirement.en)
-                protocol.tried.append(RequirementResult(requirement.id, ru, en, seconds, failures))
+                texts = (requirement.text, requirement.method, requirement.expected)
+                protocol.tried.append(_result(requirement.id, texts, seconds, failures))
                 progress(requirement.id, number, len(requirements))
         finally:
             remaining = await rig.clear()
     if not read_only:
-        failures = [(f"не удалено: {item}", f"not removed: {item}") for item in remaining]
-        ru = ("Испытательные записи удалены", "удалить всё внесённое", "не осталось ни одной")
-        en = ("Test records are removed", "remove all that was entered", "none is left")
-        protocol.tried.append(RequirementResult(CLEAN, ru, en, 0.0, failures))
+        failures = [_("not removed: {item}").format(item=item) for item in remaining]
+        texts = (_("Test records are removed"), _("remove all that was entered"), _("none is left"))
+        protocol.tried.append(_result(CLEAN, texts, 0.0, failures))
     protocol.finished = _now(context)
     return protocol
 
 
-def _titled(texts: tuple[str, str, str]) -> tuple[str, str, str]:
-    requirement, method, expected = texts
-    return apply_system_titles(requirement), apply_system_titles(method), apply_system_titles(expected)
+def _result(
+    id_: str, texts: tuple[Message, Message, Message], seconds: float, failures: list[Message]
+) -> RequirementResult:
+    text, method, expected = (message.map(apply_system_titles) for message in texts)
+    ru, en = (text.ru, method.ru, expected.ru), (text.en, method.en, expected.en)
+    return RequirementResult(id_, ru, en, seconds, [(failure.ru, failure.en) for failure in failures])
 
 
 def _now(context: Context) -> str:

@@ -17,6 +17,7 @@ from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.operations.progress import Progress
 from medmost.store.controls import stages
 from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS
+from medmost.translation import gettext as _
 
 
 async def try_system(app: App, request: TrySystem) -> TriedSystem:
@@ -56,17 +57,16 @@ async def _may_write(app: App, kind: str, *, consent: bool) -> None:
     if app.config.environment.name == "production" and not consent:
         raise Fatal(
             "MM-SYSTEM-TRY",
-            "Это рабочий контур: пробная запись появится в настоящей системе. "
-            "Если это и нужно, добавьте --yes",
-            "this is production: a test record would appear in the real system. Add --yes to confirm",
+            _("this is production: a test record would appear in the real system. Add --yes to confirm"),
         )
     if app.engine.running and kind in (await app.database.read(stages.stages)).open_kinds(
         app.context.mappings
     ):
         raise Fatal(
             "MM-SYSTEM-TRY",
-            f"medmost работает и сам перенёс бы пробную запись: сначала medmost pause {kind}",
-            f"medmost is running and would send the test record itself: medmost pause {kind} first",
+            _("medmost is running and would send the test record itself: medmost pause {kind} first").format(
+                kind=kind
+            ),
         )
 
 
@@ -82,8 +82,9 @@ async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -
             kinds = ", ".join(sorted(writing))
             raise Fatal(
                 "MM-ACPT-RUNNING",
-                f"medmost работает и сам перенёс бы испытательные записи ({kinds}): сначала medmost pause",
-                f"medmost is running and would send the test records itself ({kinds}): medmost pause first",
+                _(
+                    "medmost is running and would send the test records itself ({kinds}): medmost pause first"
+                ).format(kinds=kinds),
             )
     protocol = await accept(app.context, app.systems, read_only=request.read_only, progress=progress)
     failed = [result.id for result in protocol.tried if not result.passed]

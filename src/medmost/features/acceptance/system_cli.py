@@ -13,6 +13,8 @@ from medmost.features.acceptance.schemas import TrySystem
 from medmost.terminal.execute import ask, finish
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import localized, out, print_localized
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.systems.adapter.definition.language import SystemFile
@@ -33,7 +35,7 @@ def check(
 
     system = load_system(file)
     _check_with_mappings(system, file)
-    limits = [{"ru": ru, "en": en} for ru, en in limits_of(system)]
+    limits = [message.as_dict() for message in limits_of(system)]
     title = {"ru": system.title.ru, "en": system.title.en}
     finish((0, {"system": system.system, "title": title, "limits": limits}), json, _checked)
 
@@ -65,26 +67,22 @@ def try_(
     Exit with 1 if a test fails.
     """
     if system not in tuple(Side):
-        raise typer.BadParameter(localized("укажите gosuslugi или emias", "specify gosuslugi or emias"))
+        raise typer.BadParameter(localized(_("specify gosuslugi or emias")))
     request = TrySystem(side=Side(system), kind=kind, write=write, yes=yes)
     ask(config, request, json, _tried)
 
 
 def _checked(result: dict[str, Any]) -> None:
-    title = localized(result["title"]["ru"], result["title"]["en"])
-    print_localized(f"{title}: ошибок в файле нет", f"{title}: the file is valid")
+    title = localized(Message.from_dict(result["title"]))
+    print_localized(_("{title}: the file is valid").format(title=title))
     for limit in result["limits"]:
-        out.print(f"– {localized(limit['ru'], limit['en'])}")
+        out.print(f"– {localized(Message.from_dict(limit))}")
 
 
 def _tried(result: dict[str, Any]) -> None:
     for step in result["steps"]:
         mark = ("✓", "green") if step["kept"] else ("✗", "red") if step["promised"] else ("–", "yellow")
-        reason = localized(step["why_ru"], step["why"])
+        reason = localized(Message(step["why_ru"], step["why"]))
         why = f": {reason}" if reason else ""
-        why += (
-            ""
-            if step["promised"] or step["kept"]
-            else localized(" (не заявлено в файле системы)", " (not declared in the system file)")
-        )
-        out.print(Text.assemble(mark, f" {localized(step['ru'], step['en'])}{why}"))
+        why += "" if step["promised"] or step["kept"] else localized(_(" (not declared in the system file)"))
+        out.print(Text.assemble(mark, f" {localized(Message.from_dict(step))}{why}"))

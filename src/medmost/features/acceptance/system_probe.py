@@ -21,6 +21,8 @@ from medmost.systems.adapter.definition.capabilities import repeats_creates_safe
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.contract import Cursor, System, Write
 from medmost.systems.fhir.system import FhirSystem
+from medmost.translation import EMPTY, Message, verbatim
+from medmost.translation import gettext as _
 
 MOST_PAGES: Final = 50
 FEW: Final = 3
@@ -65,14 +67,13 @@ class SystemTrial:
         error = health.trouble
         reason = _why(error)
         self._note(
-            "отвечает и называет своё время",
-            "answers and tells its time",
+            _("answers and tells its time"),
             health.reachable and not error,
             reason,
         )
         if error is not None or not health.reachable:
             return
-        await self._lists(None, "список изменений читается", "the list of changes can be read")
+        await self._lists(None, _("the list of changes can be read"))
         await self._pages_follow()
         await self._key_filters()
 
@@ -98,14 +99,11 @@ class SystemTrial:
         write = Write(
             kind=self._kind, ref=None, doc=doc, base=None, expected=-1, key=f"try-{self._tag}", origin=origin
         )
-        created = await self._attempt(
-            "запись создаётся", "a record can be made", lambda: system.write(write), _is_record
-        )
+        created = await self._attempt(_("a record can be made"), lambda: system.write(write), _is_record)
         if not isinstance(created, Observation):
             return None
         repeated = await self._attempt(
-            "повторное создание даёт ту же запись",
-            "made again it is the same record",
+            _("made again it is the same record"),
             lambda: system.write(write),
             lambda answer: isinstance(answer, Observation) and answer.ref == created.ref,
             promised=self._file is None or repeats_creates_safely(self._file),
@@ -117,8 +115,7 @@ class SystemTrial:
     async def _found(self, made: Observation) -> Observation:
         system, side = self._system, self._system.side
         await self._attempt(
-            "метки, которой никому не давали, ни у кого нет",
-            "nobody has a mark that was never given",
+            _("nobody has a mark that was never given"),
             lambda: system.find(self._kind, origin=f"medmost-never-{self._tag}"),
             lambda rows: rows == [],
         )
@@ -128,8 +125,7 @@ class SystemTrial:
 
         if made.origin is not None:
             await self._attempt(
-                "находится по нашей метке",
-                "is found by our mark",
+                _("is found by our mark"),
                 lambda: system.find(self._kind, origin=made.origin),
                 is_the_record,
                 promised=self._file is None or self._file.find.origin is not None,
@@ -138,23 +134,20 @@ class SystemTrial:
         natural = self._mapping.write(side, key, None)
         key_search = self._file.find.key if self._file is not None else None
         await self._attempt(
-            "находится по ключу",
-            "is found by its key",
+            _("is found by its key"),
             lambda: system.find(self._kind, natural=natural),
             is_the_record,
             promised=self._file is None or (key_search is not None and key_search.finds(self._kind)),
         )
         wanted = self._mapping.read(side, self._mapping.write(side, self._fields, None)).fields
         read = await self._attempt(
-            "читается так, как записана",
-            "reads as it was written",
+            _("reads as it was written"),
             lambda: system.read(self._kind, made.ref),
             lambda shown: _is_record(shown) and self._mapping.read(side, shown.doc).fields == wanted,
         )
         await self._lists(
             made.ref,
-            "видна в списке изменений, в котором по три записи на странице",
-            "the list of changes shows it, with three records a page",
+            _("the list of changes shows it, with three records a page"),
             system=self._in_small_pages,
             since=made.stamp,
         )
@@ -174,16 +167,14 @@ class SystemTrial:
         await self._next_tick(made)
         system = self._system
         changed = await self._attempt(
-            "изменение меняет версию",
-            "a change gives it a newer version",
+            _("a change gives it a newer version"),
             lambda: self._put(made, change, "change"),
             lambda answer: isinstance(answer, Observation) and answer.version > made.version,
         )
         if not isinstance(changed, Observation) or changed.version <= made.version:
             return made
         await self._attempt(
-            "изменение поверх старой версии отклоняется",
-            "a change onto an old version is refused",
+            _("a change onto an old version is refused"),
             # The FHIR connector compares versions itself, which would hide a server that does not.
             lambda: (
                 system.update_unchecked(made)
@@ -192,9 +183,7 @@ class SystemTrial:
             ),
             lambda answer: isinstance(answer, Stale),
         )
-        await self._lists(
-            made.ref, "изменение видно в списке", "the list shows the change", version=changed.version
-        )
+        await self._lists(made.ref, _("the list shows the change"), version=changed.version)
         return changed
 
     async def _next_tick(self, made: Observation) -> None:
@@ -212,27 +201,22 @@ class SystemTrial:
             return
         old = now.version - 1 if now.version > 0 else now.version + 1
         await self._attempt(
-            "удаление поверх старой версии отклоняется",
-            "a delete onto an old version is refused",
+            _("a delete onto an old version is refused"),
             lambda: system.delete(self._kind, made.ref, old, f"early-{self._tag}"),
             lambda answer: isinstance(answer, Stale),
         )
         await self._attempt(
-            "запись удаляется",
-            "it can be deleted",
+            _("it can be deleted"),
             lambda: system.delete(self._kind, made.ref, now.version, f"delete-{self._tag}"),
             lambda answer: isinstance(answer, Observation) and answer.gone,
         )
         await self._attempt(
-            "удалённая запись читается как удалённая",
-            "reads as deleted afterwards",
+            _("reads as deleted afterwards"),
             lambda: system.read(self._kind, made.ref),
             lambda shown: shown is None or (isinstance(shown, Observation) and shown.gone),
         )
         promised = self._file is None or shows_deletes(self._file)
-        await self._lists(
-            made.ref, "удаление видно в списке", "the list shows the delete", gone=True, promised=promised
-        )
+        await self._lists(made.ref, _("the list shows the delete"), gone=True, promised=promised)
 
     async def _put(self, onto: Observation, change: Fields, name: str) -> Any:
         doc = self._mapping.write(self._system.side, change, onto.doc)
@@ -250,8 +234,7 @@ class SystemTrial:
     async def _lists(
         self,
         ref: str | None,
-        ru: str,
-        en: str,
+        message: Message,
         *,
         version: int = -1,
         gone: bool = False,
@@ -268,19 +251,16 @@ class SystemTrial:
                 pages += 1
                 for record in page.observations:
                     if record.stamp is not None and record.stamp < self._began - OLD:
-                        why = (
-                            "список не учитывает, с какого времени его просят",
-                            "the list ignores since when it is asked",
-                        )
-                        self._note(ru, en, False, why)
+                        why = _("the list ignores since when it is asked")
+                        self._note(message, False, why)
                         return
                     listed |= record.ref == ref and record.version >= version and (record.gone or not gone)
                 if listed or ref is None or pages == MOST_PAGES:
                     break
         except MedmostError as error:
-            self._note(ru, en, False, _why(error))
+            self._note(message, False, _why(error))
             return
-        self._note(ru, en, listed or ref is None, (f"страниц: {pages}", f"{pages} pages"), promised=promised)
+        self._note(message, listed or ref is None, _("{pages} pages").format(pages=pages), promised=promised)
 
     async def _pages_follow(self) -> None:
         """Check that the first small pages of the full list each contain new records.
@@ -288,7 +268,7 @@ class SystemTrial:
         One page may have none, either because it is the last or because it is read again after an earlier
         record changed.
         """
-        ru, en = "страницы списка идут одна за другой", "the pages of a list follow one another"
+        message = _("the pages of a list follow one another")
         seen, pages, idle = set[tuple[str, int]](), 0, 0
         boundary: Observation | None = None
         total: int | None = None
@@ -300,11 +280,8 @@ class SystemTrial:
                 records = {(record.ref, record.version) for record in page.observations}
                 idle += records <= seen
                 if idle > 1:
-                    why = (
-                        f"страница {pages} повторяет предыдущие",
-                        f"page {pages} repeats those before it",
-                    )
-                    self._note(ru, en, False, why)
+                    why = _("page {pages} repeats those before it").format(pages=pages)
+                    self._note(message, False, why)
                     return
                 seen |= records
                 if pages == FIRST_PAGES:
@@ -312,17 +289,14 @@ class SystemTrial:
                     break
             is_repeated = boundary is None or await self._is_listed_again(boundary)
         except MedmostError as error:
-            self._note(ru, en, False, _why(error))
+            self._note(message, False, _why(error))
             return
         if not is_repeated:
-            why = (
-                "запрос со времени последней записи страницы не возвращает её: проверьте формат {since}",
-                "a request from the time of a page's last record omits it: check the {since} format",
-            )
-            self._note(ru, en, False, why)
+            why = _("a request from the time of a page's last record omits it: check the {since} format")
+            self._note(message, False, why)
             return
-        why = (f"прочитано {len(seen)} записей из {total}", f"only {len(seen)} of {total} records were read")
-        self._note(ru, en, len(seen) >= (total or 0), why)
+        why = _("only {count} of {total} records were read").format(count=len(seen), total=total)
+        self._note(message, len(seen) >= (total or 0), why)
 
     async def _is_listed_again(self, record: Observation) -> bool:
         """Return whether a list that starts at a record's own timestamp contains that record."""
@@ -342,16 +316,14 @@ class SystemTrial:
         values = {name: self._fields.get(name) for name in self._mapping.kind.key}
         natural = self._mapping.write(self._system.side, values, None)
         await self._attempt(
-            "поиск по вымышленному ключу ничего не находит",
-            "a search for a fictional key finds nothing",
+            _("a search for a fictional key finds nothing"),
             lambda: self._system.find(self._kind, natural=natural),
             lambda rows: rows == [],
         )
 
     async def _attempt(
         self,
-        ru: str,
-        en: str,
+        message: Message,
         call: Callable[[], Awaitable[Any]],
         good: Callable[[Any], bool],
         *,
@@ -363,12 +335,12 @@ class SystemTrial:
         except MedmostError as error:
             answer = error
         passed = good(answer)
-        self._note(ru, en, passed, _why(answer), promised=promised)
+        self._note(message, passed, _why(answer), promised=promised)
         return answer
 
     async def _remove(self, ref: str) -> None:
         """Delete a test record at its current version, with up to three attempts."""
-        for _ in range(3):
+        for __ in range(3):
             try:
                 now = await self._system.read(self._kind, ref)
                 if now is None or now.gone:
@@ -377,25 +349,24 @@ class SystemTrial:
             except MedmostError:
                 await asyncio.sleep(0.5)
 
-    def _note(
-        self, ru: str, en: str, kept: bool, why: tuple[str, str] = ("", ""), *, promised: bool = True
-    ) -> None:
-        """Record the result of a step. `why` is the failure reason in Russian and English."""
-        why_ru, why_en = ("", "") if kept else why
-        self.steps.append(Step(ru, en, kept, why_en, promised, why_ru))
+    def _note(self, message: Message, kept: bool, why: Message = EMPTY, *, promised: bool = True) -> None:
+        """Record the result of a step. `why` is the failure reason."""
+        reason = EMPTY if kept else why
+        self.steps.append(Step(*message, kept, reason.en, promised, reason.ru))
 
 
-def _why(answer: Any) -> tuple[str, str]:
+def _why(answer: Any) -> Message:
     """Return an error's message in both languages, including the system's reason for a rejection."""
     if not isinstance(answer, MedmostError):
-        return "", ""
-    ru, en = answer.text("ru"), answer.text("en")
+        return EMPTY
+    message = Message(answer.text("ru"), answer.text("en"))
     if isinstance(answer, Refused) and answer.reason:
-        ru, en = f"{ru}: {answer.reason}", f"{en}: {answer.reason}"
+        message = verbatim("{message}: {reason}").format(message=message, reason=answer.reason)
     if isinstance(answer, Refused) and answer.means == "unknown_parent":
-        ru += "; вымышленная запись называет другие, которых нет; такой нет у --kind policy"
-        en += "; a fictitious record names others that are not there, one of --kind policy names none"
-    return ru, en
+        message = _(
+            "{reason}; a fictitious record names others that are not there, one of --kind policy names none"
+        ).format(reason=message)
+    return message
 
 
 def _is_record(answer: Any) -> bool:

@@ -19,6 +19,8 @@ from cryptography.x509.oid import NameOID
 from medmost.domain.errors import Fatal
 from medmost.systems.signing.certificates import CERTIFICATE_ERRORS
 from medmost.systems.signing.signer import memory_file
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 OGRN_OID: Final = "1.2.643.100.1"
 INN_OID: Final = "1.2.643.100.4"  # the ИНН of a legal entity (FSB Order No. 31 of January 29, 2021)
@@ -53,10 +55,7 @@ def certificate_request(key: str, signer: str, *, name: str, ogrn: str, inn: str
             files=(key_fd, config_fd),
         )
     if request_pem is None:
-        raise _key_error(
-            "запрос на сертификат не создан: ключ не подходит",
-            "cannot create a certificate request with this key",
-        )
+        raise _key_error(_("cannot create a certificate request with this key"))
     return request_pem
 
 
@@ -103,7 +102,7 @@ def subject_ogrn(certificate: str) -> str | None:
 def _ecdsa_request(key: str, *, name: str, ogrn: str, inn: str, system: str) -> str:
     private_key = serialization.load_pem_private_key(key.encode(), None)
     if not isinstance(private_key, ec.EllipticCurvePrivateKey):
-        raise _key_error("ключ подписи не ECDSA", "the signing key is not an ECDSA key")
+        raise _key_error(_("the signing key is not an ECDSA key"))
     # The library limits the length in bytes, although X.520 counts characters.
     short_name = name.encode()[:64].decode(errors="ignore")
     attributes = [
@@ -136,5 +135,5 @@ def _openssl(command: str, *arguments: str, files: tuple[int, ...] = ()) -> str 
     return result.stdout.decode()
 
 
-def _key_error(ru: str, en: str) -> Fatal:
-    return Fatal("MM-ACC-KEY", f"Электронная подпись: {ru}", f"Electronic signature: {en}")
+def _key_error(message: Message) -> Fatal:
+    return Fatal("MM-ACC-KEY", _("Electronic signature: {reason}").format(reason=message))

@@ -14,6 +14,8 @@ from medmost.i18n.system_titles import apply_system_titles
 from medmost.terminal.config import config_folder
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import as_json, err, localized, print_error, print_localized, print_wrapped
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.features.access.config_editor import Installation
@@ -69,9 +71,7 @@ def _collect_values(answers: Path | None, assignments: list[str]) -> dict[str, s
     for assignment in assignments:
         key, separator, value = assignment.partition("=")
         if not separator:
-            raise Fatal(
-                "MM-ACC-ANSWER", f"--set {key}: нужно КЛЮЧ=ЗНАЧЕНИЕ", f"--set {key}: expected KEY=VALUE"
-            )
+            raise Fatal("MM-ACC-ANSWER", _("--set {key}: expected KEY=VALUE").format(key=key))
         values[key] = validate_answer(key, value, os.environ, Path.cwd())
     return values
 
@@ -81,12 +81,7 @@ def _prompt_for_missing(installation: Installation, status: RegistrationStatus) 
     from medmost.features.access.questions import BY_KEY
     from medmost.features.access.service import apply_answers
 
-    err.print(
-        localized(
-            "Нажмите Enter, чтобы пропустить значение и задать его позже.",
-            "Press Enter to skip a value and set it later.",
-        )
-    )
+    err.print(localized(_("Press Enter to skip a value and set it later.")))
     keys = [key for step in status.steps if not step.done for key in step.asks]
     for key in keys:
         value = _prompt(BY_KEY[key])
@@ -103,7 +98,7 @@ def _prompt(question: Question) -> str | None:
     from medmost.features.access.questions import validate_answer
 
     while True:
-        prompt = apply_system_titles(localized(question.ru, question.en))
+        prompt = apply_system_titles(localized(Message.of(question)))
         text = str(typer.prompt(prompt, default="", show_default=False, hide_input=question.secret, err=True))
         if not text.strip():
             return None
@@ -122,11 +117,11 @@ def _print_status(status: RegistrationStatus, json: bool) -> None:
         return
     for step in status.steps:
         mark, color = ("✓", "green") if step.done else ("✗", "red") if step.required else ("!", "yellow")
-        print_wrapped(f"{mark} ", localized(step.ru, step.en), prefix_style=color)
+        print_wrapped(f"{mark} ", localized(Message.of(step)), prefix_style=color)
         if not step.done:
-            print_wrapped("    ", localized(step.todo_ru, step.todo_en))
-    for ru, en in status.warnings:
-        print_localized(ru, en, style="bold red")
+            print_wrapped("    ", localized(Message(step.todo_ru, step.todo_en)))
+    for message in status.warnings:
+        print_localized(message, style="bold red")
     if status.ready:
-        ready = ("Доступ к обеим системам настроен", "Both systems are configured")
-        print_localized(f"{ready[0]}. Далее: medmost check", f"{ready[1]}. Next: medmost check")
+        ready = _("Both systems are configured")
+        print_localized(_("{ready}. Next: medmost check").format(ready=ready))

@@ -17,6 +17,7 @@ from medmost.files.access import (
     reason,
     write_new,
 )
+from medmost.translation import gettext as _
 
 ACCESS_FILE: Final = "access.toml"
 """The file that stores organization details that are not settings. It contains no secrets."""
@@ -32,8 +33,9 @@ class Installation:
             if not (folder / name).is_file():
                 raise Fatal(
                     "MM-CFG-FILE",
-                    f"в папке {folder} нет {name}; новую папку создаёт medmost init",
-                    f"{folder} has no {name}; run `medmost init` to create a configuration directory",
+                    _(
+                        "{directory} has no {name}; run `medmost init` to create a configuration directory"
+                    ).format(directory=folder, name=name),
                 )
 
     def value(self, file: str, section: str, key: str) -> str:
@@ -53,7 +55,7 @@ class Installation:
             return parse_toml(read_limited_text(path)) if path.exists() else {}
         except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
             raise Fatal(
-                "MM-CFG-SYNTAX", f"{file}: это не TOML ({error})", f"{file}: not TOML ({error})"
+                "MM-CFG-SYNTAX", _("{file}: not TOML ({error})").format(file=file, error=error)
             ) from None
 
     def put(self, file: str, section: str, key: str, value: str | int) -> None:
@@ -100,7 +102,7 @@ class Installation:
             inherit_owner(temp_path, like=path if path.exists() else None)
             temp_path.replace(path)
         except OSError as error:
-            raise Fatal("MM-CFG-FILE", *reason(path, error)) from error
+            raise Fatal("MM-CFG-FILE", reason(path, error)) from error
 
 
 def _with_setting(text: str, section: str, key: str, value: str | int) -> str:

@@ -23,13 +23,15 @@ from medmost.config.validation import is_loopback
 from medmost.domain.errors import Fatal
 from medmost.files.access import parse_toml, read_limited_text
 from medmost.systems.signing.certificates import read_certificate
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 
 class Question(msgspec.Struct, frozen=True, kw_only=True):
     """A value to collect.
 
-    `check` returns the normalized value. For invalid input, it raises `ValueError` with a description of the
-    expected format, written as "Russian|English".
+    `check` returns the normalized value. For invalid input, it raises `ValueError` whose argument is a
+    `Message` that describes the expected format.
     """
 
     key: str
@@ -40,13 +42,9 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     optional: bool = False  # never prompted for, because it has a default or only `--register` needs it
 
 
-def _invalid(ru: str, en: str) -> ValueError:
-    return ValueError(f"{ru}|{en}")
-
-
 def _text(value: str) -> str:
     if not value or len(value) > 255 or any(ord(char) < 32 or ord(char) == 127 for char in value):
-        raise _invalid("непустая строка до 255 знаков", "non-empty text of up to 255 characters")
+        raise ValueError(_("non-empty text of up to 255 characters"))
     return value
 
 
@@ -56,7 +54,7 @@ def _ogrn(value: str) -> str:
     except ValidationError:
         number = ""
     if len(number) != 13:
-        raise _invalid("13 цифр ОГРН с верной контрольной", "a 13-digit OGRN with a valid check digit")
+        raise ValueError(_("a 13-digit OGRN with a valid check digit"))
     return number
 
 
@@ -66,28 +64,22 @@ def _inn(value: str) -> str:
     except ValidationError:
         number = ""
     if len(number) != 10:
-        raise _invalid(
-            "10 цифр ИНН организации с верной контрольной", "a 10-digit INN with a valid check digit"
-        )
+        raise ValueError(_("a 10-digit INN with a valid check digit"))
     return number
 
 
 def _address(value: str) -> str:
     if not is_web_url(value):
-        raise _invalid(
-            "адрес вида https://имя[:порт], без пароля", "an address like https://name[:port], no password"
-        )
+        raise ValueError(_("an address like https://name[:port], no password"))
     if value.startswith("http:") and not is_loopback(urlsplit(value).hostname or ""):
-        raise _invalid(
-            "вне этой машины можно только https://", "outside this machine only https:// is allowed"
-        )
+        raise ValueError(_("outside this machine only https:// is allowed"))
     return value.rstrip("/")
 
 
 def _console_address(value: str) -> str:
     address = _address(value)
     if has_path(address):
-        raise _invalid(*NO_PATH_MESSAGE)
+        raise ValueError(NO_PATH_MESSAGE)
     return address
 
 
@@ -95,14 +87,14 @@ def _uuid(value: str) -> str:
     try:
         return str(uuid.UUID(value))
     except ValueError:
-        raise _invalid("ключ API вида 3c7e2a5e-…, UUID", "an API key like 3c7e2a5e-…, a UUID") from None
+        raise ValueError(_("an API key like 3c7e2a5e-…, a UUID")) from None
 
 
 def _one_of(*choices: str) -> Callable[[str], str]:
     def check(value: str) -> str:
         if value not in choices:
             first, last = ", ".join(choices[:-1]), choices[-1]
-            raise _invalid(f"{first} или {last}", f"{first} or {last}")
+            raise ValueError(_("{first} or {last}").format(first=first, last=last))
         return value
 
     return check
@@ -110,7 +102,7 @@ def _one_of(*choices: str) -> Callable[[str], str]:
 
 def _port(value: str) -> str:
     if not value.isascii() or not value.isdigit() or not 0 < int(value) < 65536:
-        raise _invalid("порт, число от 1 до 65535", "a port, a number from 1 to 65535")
+        raise ValueError(_("a port, a number from 1 to 65535"))
     return value
 
 
@@ -122,88 +114,73 @@ def _certificate(value: str) -> str:
     try:
         certificate = read_certificate(value)
     except Fatal:
-        raise _invalid(
-            "сертификат: file:ПУТЬ к файлу PEM, .cer или .p7b",
-            "a certificate: file:PATH of a PEM, .cer or .p7b file",
-        ) from None
+        raise ValueError(_("a certificate: file:PATH of a PEM, .cer or .p7b file")) from None
     return certificate.public_bytes(Encoding.PEM).decode()
 
 
-def _question(key: str, ru: str, en: str, check: Callable[[str], str], **flags: bool) -> Question:
-    return Question(key=key, ru=ru, en=en, check=check, **flags)
+def _question(key: str, message: Message, check: Callable[[str], str], **flags: bool) -> Question:
+    return Question(key=key, ru=message.ru, en=message.en, check=check, **flags)
 
 
 QUESTIONS: Final = (
     _question(
         "environment",
-        "Среда: stand, test или production",
-        "Environment: stand, test or production",
+        _("Environment: stand, test or production"),
         _one_of("stand", "test", "production"),
         optional=True,
     ),
-    _question("organization.name", "Название организации", "Name of the organization", _text),
-    _question("organization.ogrn", "ОГРН", "OGRN", _ogrn),
-    _question("organization.inn", "ИНН", "INN", _inn),
-    _question("gosuslugi.base_url", "Адрес Госуслуг из вашего соглашения", "Gosuslugi's address", _address),
+    _question("organization.name", _("Name of the organization"), _text),
+    _question("organization.ogrn", _("OGRN"), _ogrn),
+    _question("organization.inn", _("INN"), _inn),
+    _question("gosuslugi.base_url", _("Gosuslugi's address"), _address),
     _question(
         "gosuslugi.client",
-        "Мнемоника вашей системы на Госуслугах",
-        "Your system's mnemonic at Gosuslugi",
+        _("Your system's mnemonic at Gosuslugi"),
         _text,
     ),
     _question(
         "gosuslugi.signer",
-        "Способ подписи",
-        "Signing method",
+        _("Signing method"),
         _one_of("openssl-gost", "ecdsa", "command"),
         optional=True,
     ),
-    _question("gosuslugi.certificate", "Сертификат подписи", "The signing certificate", _certificate),
-    _question("gosuslugi.api_key", "Ключ API Госуслуг", "Gosuslugi's API key", _uuid, secret=True),
-    _question("emias.base_url", "Адрес ЕМИАС из вашего соглашения", "EMIAS' address", _address),
-    _question(
-        "emias.client_id", "client_id точки интеграции ЕМИАС", "client_id of the integration point", _text
-    ),
+    _question("gosuslugi.certificate", _("The signing certificate"), _certificate),
+    _question("gosuslugi.api_key", _("Gosuslugi's API key"), _uuid, secret=True),
+    _question("emias.base_url", _("EMIAS' address"), _address),
+    _question("emias.client_id", _("client_id of the integration point"), _text),
     _question(
         "emias.client_secret",
-        "client_secret точки интеграции",
-        "client_secret of the integration point",
+        _("client_secret of the integration point"),
         _text,
         secret=True,
     ),
-    _question("emias.api_key", "Ключ API ЕМИАС", "EMIAS' API key", _text, secret=True),
+    _question("emias.api_key", _("EMIAS' API key"), _text, secret=True),
     _question(
         "console.public_url",
-        "Адрес веб-консоли, доступный обеим системам",
-        "Console URL that both systems can reach",
+        _("Console URL that both systems can reach"),
         _console_address,
         optional=True,
     ),
-    _question("console.port", "Порт веб-консоли", "The console's port", _port, optional=True),
+    _question("console.port", _("The console's port"), _port, optional=True),
     _question(
         "legal.operator",
-        "Наименование и адрес оператора, как их назовёт согласие граждан",
-        "Name and address of the data controller, for the consent form",
+        _("Name and address of the data controller, for the consent form"),
         _text,
     ),
     _question(
         "gosuslugi.login",
-        "Логин представителя на стенде Госуслуг",
-        "Gosuslugi simulator login",
+        _("Gosuslugi simulator login"),
         _text,
         optional=True,
     ),
-    _question(
-        "gosuslugi.password", "Его пароль", "Password for that login", _text, secret=True, optional=True
-    ),
+    _question("gosuslugi.password", _("Password for that login"), _text, secret=True, optional=True),
     _question(
         "emias.login",
-        "Логин администратора интеграции на стенде ЕМИАС",
-        "EMIAS simulator login",
+        _("EMIAS simulator login"),
         _text,
         optional=True,
     ),
-    _question("emias.password", "Его пароль", "Password for that login", _text, secret=True, optional=True),
+    _question("emias.password", _("Password for that login"), _text, secret=True, optional=True),
 )
 BY_KEY: Final = {question.key: question for question in QUESTIONS}
 
@@ -219,9 +196,7 @@ def validate_answer(key: str, value: str, environ: Mapping[str, str], folder: Pa
     if question is None:
         names = ", ".join(BY_KEY)
         raise Fatal(
-            "MM-ACC-ANSWER",
-            f"{key}: такого ответа нет; есть {names}",
-            f"{key}: unknown key; valid keys: {names}",
+            "MM-ACC-ANSWER", _("{key}: unknown key; valid keys: {names}").format(key=key, names=names)
         )
     try:
         file = folder / Path(value.removeprefix("file:")).expanduser()
@@ -229,26 +204,27 @@ def validate_answer(key: str, value: str, environ: Mapping[str, str], folder: Pa
             return _certificate(str(file))  # the file may be binary
         return question.check(_resolve_reference(value, environ, folder).strip())
     except ValueError as error:
-        ru, _, en = str(error).partition("|")
+        expected = (
+            error.args[0] if error.args and isinstance(error.args[0], Message) else verbatim(str(error))
+        )
         raise Fatal(
-            "MM-ACC-ANSWER", f"{key} ({question.ru}): нужно {ru}", f"{key} ({question.en}): expected {en}"
+            "MM-ACC-ANSWER",
+            _("{key} ({question}): expected {reason}").format(key=key, question=question, reason=expected),
         ) from None
 
 
 def _resolve_reference(value: str, environ: Mapping[str, str], folder: Path) -> str:
     """Resolve an `env:` or `file:` reference. Any other value is returned unchanged."""
-    scheme, _, name = value.partition(":")
+    scheme, __, name = value.partition(":")
     if scheme == "env" and name:
         if name not in environ:
-            raise _invalid(
-                f"переменная окружения {name}, она не задана", f"the variable {name}, which is not set"
-            )
+            raise ValueError(_("the variable {name}, which is not set").format(name=name))
         return environ[name]
     if scheme == "file" and name:
         try:
             return (folder / Path(name).expanduser()).read_text(encoding="utf-8-sig")
         except (OSError, UnicodeDecodeError):
-            raise _invalid(f"файл {name}, он не читается", f"the file {name}, which cannot be read") from None
+            raise ValueError(_("the file {name}, which cannot be read").format(name=name)) from None
     return value
 
 
@@ -264,8 +240,7 @@ def read_answers(file: Path) -> dict[str, str]:
         cause = error.strerror if isinstance(error, OSError) else str(error)
         raise Fatal(
             "MM-ACC-ANSWER",
-            f"{file.name}: файл ответов не читается как TOML ({cause})",
-            f"{file.name}: the answers cannot be read as TOML ({cause})",
+            _("{file}: the answers cannot be read as TOML ({cause})").format(file=file.name, cause=cause),
         ) from None
     return dict(_flatten(tree, ""))
 

@@ -20,6 +20,8 @@ from medmost.features.access.certificate_request import same_key
 from medmost.features.access.config_editor import ACCESS_FILE, Installation
 from medmost.features.access.forms import SCOPES, redirect_addresses
 from medmost.features.access.service import CERTIFICATE, KEY, REQUEST, store_certificate
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 _TIMEOUT_SECONDS = 30.0
 Body = dict[str, Any]
@@ -37,18 +39,12 @@ async def register(installation: Installation, answers: Mapping[str, str]) -> No
     missing = [key for key in required if key not in answers]
     if installation.value("medmost.toml", "environment", "name") != "stand":
         raise _registration_error(
-            "вызовы регистрации есть только у стенда; у настоящих систем регистрируют через кабинеты",
-            "only the simulator has a registration API; use the web portals of the real systems",
+            _("only the simulator has a registration API; use the web portals of the real systems")
         )
     if missing:
-        raise _registration_error(
-            f"для --register нужны {', '.join(missing)}", f"--register needs {', '.join(missing)}"
-        )
+        raise _registration_error(_("--register needs {missing}").format(missing=", ".join(missing)))
     if not installation.paper(REQUEST) or not installation.value("systems.toml", "gosuslugi", "client"):
-        raise _registration_error(
-            "сначала назовите организацию и мнемонику системы",
-            "set the organization and the system's mnemonic first",
-        )
+        raise _registration_error(_("set the organization and the system's mnemonic first"))
     for side in ("gosuslugi", "emias"):
         credentials = f"{answers[f'{side}.login']}:{answers[f'{side}.password']}".encode()
         headers = {"Authorization": f"Basic {base64.b64encode(credentials).decode()}"}  # RFC 7617
@@ -68,7 +64,7 @@ class _RegistrationClient:
 
     async def call(self, method: str, path: str, body: Body | None = None) -> tuple[int, Body]:
         """Send a request and return the status and body. Raise an error unless it succeeds."""
-        ru, en = SYSTEM_NAMES[self.side]
+        text = SYSTEM_NAMES[self.side]
         try:
             data = None if body is None else orjson.dumps(body)
             headers = {"Content-Type": "application/json"}
@@ -78,7 +74,7 @@ class _RegistrationClient:
                 status, raw = response.status, await response.read()
         except (aiohttp.ClientError, TimeoutError, OSError):
             raise Transient(
-                "MM-ACC-UNREACHABLE", f"{ru}: нет соединения", f"{en} cannot be reached"
+                "MM-ACC-UNREACHABLE", _("{reason} cannot be reached").format(reason=text)
             ) from None
         try:
             payload = orjson.loads(raw)
@@ -89,8 +85,9 @@ class _RegistrationClient:
         code, message = _parse_error(payload)
         raise Refused(
             "MM-ACC-REFUSED",
-            f"{ru}: регистрация не принята: {message} ({status})",
-            f"{en} rejected the registration: {message} ({status})",
+            _("{reason} rejected the registration: {message} ({status})").format(
+                reason=text, message=message, status=status
+            ),
             said=code,
             reason=message,
         )
@@ -111,7 +108,7 @@ async def _register_gosuslugi(installation: Installation, api: _RegistrationClie
     await api.call("PUT", f"{base}/organization", _organization(installation))
     certificate = installation.secret(CERTIFICATE)
     if not certificate or not same_key(installation.secret(KEY), certificate):
-        _, issued = await api.call("POST", f"{base}/certificates", {"request": installation.paper(REQUEST)})
+        __, issued = await api.call("POST", f"{base}/certificates", {"request": installation.paper(REQUEST)})
         store_certificate(installation, str(issued.get("certificate")))
     system = {
         "name": f"medmost {mnemonic}",
@@ -119,9 +116,9 @@ async def _register_gosuslugi(installation: Installation, api: _RegistrationClie
         "redirect_uris": redirect_addresses(installation),
         "scopes": list(SCOPES),
     }
-    _, registered = await api.call("PUT", f"{base}/systems/{mnemonic}", system)
+    __, registered = await api.call("PUT", f"{base}/systems/{mnemonic}", system)
     if not _is_registered_secret(installation.secret("gosuslugi.api-key"), registered.get("api_keys")):
-        _, created = await api.call("POST", f"{base}/systems/{mnemonic}/api-keys", {})
+        __, created = await api.call("POST", f"{base}/systems/{mnemonic}/api-keys", {})
         installation.put_secret("gosuslugi.api-key", str(created["api_key"]))
 
 
@@ -138,10 +135,10 @@ async def _register_emias(installation: Installation, api: _RegistrationClient) 
     elif not _is_registered_secret(
         installation.secret("emias.client-secret"), [registered.get("client_secret")]
     ):
-        _, created = await api.call("POST", f"{path}/secret", {})
+        __, created = await api.call("POST", f"{path}/secret", {})
         installation.put_secret("emias.client-secret", str(created["client_secret"]))
     if not _is_registered_secret(installation.secret("emias.api-key"), registered.get("api_keys")):
-        _, created = await api.call("POST", f"{path}/api-keys", {})
+        __, created = await api.call("POST", f"{path}/api-keys", {})
         installation.put_secret("emias.api-key", str(created["api_key"]))
 
 
@@ -161,5 +158,5 @@ def _organization(installation: Installation) -> Body:
     }
 
 
-def _registration_error(ru: str, en: str) -> Fatal:
-    return Fatal("MM-ACC-STAND", f"Регистрация: {ru}", f"Registration: {en}")
+def _registration_error(message: Message) -> Fatal:
+    return Fatal("MM-ACC-STAND", _("Registration: {reason}").format(reason=message))

@@ -24,7 +24,9 @@ from medmost.features.access.certificate_request import (
 from medmost.features.access.config_editor import ACCESS_FILE, Installation
 from medmost.features.access.forms import write_information_sheets
 from medmost.features.access.steps import AccessStep, steps
-from medmost.systems.signing.signer import ECDSA_WARNING_EN, ECDSA_WARNING_RU, new_webhook_secret
+from medmost.systems.signing.signer import ECDSA_WARNING, new_webhook_secret
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 KEY, CERTIFICATE, REQUEST = "gosuslugi.key.pem", "gosuslugi.cert.pem", "gosuslugi.request.pem"
 _SECRETS: Final = {
@@ -43,10 +45,10 @@ _ORGANIZATION: Final = ("name", "ogrn", "inn")
 
 
 class RegistrationStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """The registration status: all steps in order, and warnings (Russian, English) to display in red."""
+    """The registration status: all steps in order, and warnings to display in red."""
 
     steps: list[AccessStep]
-    warnings: list[tuple[str, str]]
+    warnings: list[Message]
 
     @property
     def ready(self) -> bool:
@@ -57,7 +59,7 @@ def standing(installation: Installation) -> RegistrationStatus:
     """Return the registration status without modifying anything."""
     warnings = []
     if installation.value("systems.toml", "gosuslugi", "signer") == "ecdsa":
-        warnings.append((ECDSA_WARNING_RU, ECDSA_WARNING_EN))
+        warnings.append(ECDSA_WARNING)
     return RegistrationStatus(steps=steps(installation), warnings=warnings)
 
 
@@ -75,7 +77,7 @@ def apply_answers(installation: Installation, answers: Mapping[str, str]) -> Reg
             installation.put(ACCESS_FILE, "organization", field, value)
     for key in _SETTINGS:
         if value := answers.get(key):
-            section, _, name = key.partition(".")
+            section, __, name = key.partition(".")
             installation.put("systems.toml", section, name, value)
     if value := answers.get("console.public_url"):
         installation.put("medmost.toml", "console", "public_url", value)
@@ -106,16 +108,13 @@ def store_certificate(installation: Installation, pem: str) -> None:
     expected_ogrn = installation.value(ACCESS_FILE, "organization", "ogrn")
     if expected_ogrn and subject_ogrn(pem) != expected_ogrn:
         raise Fatal(
-            "MM-ACC-CERTIFICATE",
-            "Сертификат не принят: ОГРН в нём не тот, что у организации",
-            "Certificate rejected: its OGRN does not match the organization's",
+            "MM-ACC-CERTIFICATE", _("Certificate rejected: its OGRN does not match the organization's")
         )
     key = installation.secret(KEY)
     if key and not same_key(key, pem):
         raise Fatal(
             "MM-ACC-CERTIFICATE",
-            f"Сертификат не принят: он выпущен не на ключ secrets/{KEY}",
-            f"Certificate rejected: it was not issued for the key secrets/{KEY}",
+            _("Certificate rejected: it was not issued for the key secrets/{key}").format(key=KEY),
         )
     installation.put_secret(CERTIFICATE, pem)
 
@@ -146,8 +145,10 @@ def _ensure_key_and_request(installation: Installation, *, signer_is_explicit: b
         if key_pem is None and signer_is_explicit:
             raise Fatal(
                 "MM-ACC-KEY",
-                "Электронная подпись: у OpenSSL на этой машине нет модуля ГОСТ; make system ставит его",
-                "Electronic signature: OpenSSL has no GOST engine on this machine; `make system` installs it",
+                _(
+                    "Electronic signature: OpenSSL has no GOST engine on this machine; "
+                    "`make system` installs it"
+                ),
             )
         if key_pem is None:
             signer, key_pem = "ecdsa", ecdsa_key()

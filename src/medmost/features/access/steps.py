@@ -12,6 +12,8 @@ from medmost.config.system_files import systems_in
 from medmost.domain.record import Side
 from medmost.features.access.config_editor import ACCESS_FILE, Installation
 from medmost.i18n.system_titles import apply_system_titles
+from medmost.translation import Message, pgettext
+from medmost.translation import gettext as _
 
 
 class AccessStep(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,10 +65,8 @@ def _signature_steps(installation: Installation) -> list[AccessStep]:
         _step(
             "ORGANIZATION",
             all(organization),
-            "Организация: название, ОГРН, ИНН",
-            "The organization: name, OGRN, INN",
-            "впишите реквизиты организации",
-            "enter the organization's details",
+            _("The organization: name, OGRN, INN"),
+            _("enter the organization's details"),
             "organization.name",
             "organization.ogrn",
             "organization.inn",
@@ -74,30 +74,23 @@ def _signature_steps(installation: Installation) -> list[AccessStep]:
         _step(
             "KEY",
             has_key,
-            "Ключ электронной подписи",
-            "The signing key",
-            "ключ создаётся сам, как только названа организация",
-            "the key is created automatically after you enter the organization's details",
+            _("The signing key"),
+            _("the key is created automatically after you enter the organization's details"),
         ),
         _step(
             "REQUEST",
             has_request,
-            "Запрос на сертификат: access/gosuslugi.request.pem",
-            "The certificate request: access/gosuslugi.request.pem",
-            "запрос создаётся вместе с ключом",
-            "the request is created together with the key",
+            _("The certificate request: access/gosuslugi.request.pem"),
+            _("the request is created together with the key"),
         ),
         _step(
             "CERTIFICATE",
             bool(installation.secret("gosuslugi.cert.pem")),
-            "Сертификат подписи организации",
-            "The organization's signing certificate",
-            "отправьте access/gosuslugi.request.pem в удостоверяющий центр (на стенде — "
-            "в кабинет разработчика); "
-            "полученный файл: medmost access --set gosuslugi.certificate=file:ПУТЬ",
-            "send access/gosuslugi.request.pem to a certificate authority (for the simulator, "
-            "to the developer portal); "
-            "then: medmost access --set gosuslugi.certificate=file:PATH",
+            _("The organization's signing certificate"),
+            _(
+                "send access/gosuslugi.request.pem to a certificate authority (for the simulator, to the "
+                "developer portal); then: medmost access --set gosuslugi.certificate=file:PATH"
+            ),
             "gosuslugi.certificate",
         ),
     ]
@@ -110,30 +103,25 @@ def _gosuslugi_steps(installation: Installation) -> list[AccessStep]:
         _step(
             "GOSUSLUGI-ADDRESS",
             _is_real_address(address),
-            "Адрес Госуслуг",
-            "Gosuslugi's address",
-            "адрес стоит в вашем соглашении с оператором Госуслуг",
-            "see your agreement with the Gosuslugi operator",
+            pgettext("access", "Gosuslugi's address"),
+            _("see your agreement with the Gosuslugi operator"),
             "gosuslugi.base_url",
         ),
         _step(
             "GOSUSLUGI-SYSTEM",
             bool(mnemonic),
-            "Информационная система на Госуслугах",
-            "The information system at Gosuslugi",
-            "зарегистрируйте систему в кабинете разработчика Госуслуг: "
-            "access/gosuslugi.txt говорит, что вписать",
-            "register the system in the Gosuslugi developer portal: "
-            "access/gosuslugi.txt lists the values to enter",
+            _("The information system at Gosuslugi"),
+            _(
+                "register the system in the Gosuslugi developer portal: "
+                "access/gosuslugi.txt lists the values to enter"
+            ),
             "gosuslugi.client",
         ),
         _step(
             "GOSUSLUGI-KEY",
             bool(installation.secret("gosuslugi.api-key")),
-            "Ключ API Госуслуг",
-            "Gosuslugi's API key",
-            "создайте ключ API в кабинете разработчика, он показывается один раз",
-            "create an API key in the developer portal; it is displayed only once",
+            _("Gosuslugi's API key"),
+            _("create an API key in the developer portal; it is displayed only once"),
             "gosuslugi.api_key",
         ),
     ]
@@ -147,29 +135,23 @@ def _emias_steps(installation: Installation) -> list[AccessStep]:
         _step(
             "EMIAS-ADDRESS",
             _is_real_address(address),
-            "Адрес ЕМИАС",
-            "EMIAS' address",
-            "адрес стоит в вашем соглашении с оператором ЕМИАС",
-            "see your agreement with the EMIAS operator",
+            pgettext("access", "EMIAS' address"),
+            _("see your agreement with the EMIAS operator"),
             "emias.base_url",
         ),
         _step(
             "EMIAS-POINT",
             bool(client and installation.secret("emias.client-secret")),
-            "Точка интеграции ЕМИАС",
-            "EMIAS' integration point",
-            "попросите оператора ЕМИАС завести точку интеграции: access/emias.txt говорит, что ему отправить",
-            "request an integration point from the EMIAS operator: access/emias.txt has the details",
+            _("EMIAS' integration point"),
+            _("request an integration point from the EMIAS operator: access/emias.txt has the details"),
             "emias.client_id",
             "emias.client_secret",
         ),
         _step(
             "EMIAS-KEY",
             bool(installation.secret("emias.api-key")),
-            "Ключ API ЕМИАС",
-            "EMIAS' API key",
-            "ключ API выдают вместе с точкой интеграции",
-            "the API key comes with the integration point",
+            _("EMIAS' API key"),
+            _("the API key comes with the integration point"),
             "emias.api_key",
         ),
     ]
@@ -186,24 +168,20 @@ def _webhook_step(installation: Installation) -> AccessStep:
     return _step(
         "WEBHOOKS",
         all(secrets),
-        f"Вебхуки: {address}gosuslugi и {address}emias",
-        f"Webhooks: {address}gosuslugi and {address}emias",
-        "секреты вебхуков создаются сами",
-        "webhook secrets are generated automatically",
+        _("Webhooks: {address}gosuslugi and {address}emias").format(address=address),
+        _("webhook secrets are generated automatically"),
     )
 
 
 def _controller_step(installation: Installation) -> AccessStep:
-    return AccessStep(
-        code="OPERATOR",
-        done=bool(installation.value("medmost.toml", "legal", "operator")),
-        required=False,
-        ru="Оператор, которому граждане дают согласие",
-        en="The data controller that citizens give consent to",
-        todo_ru="впишите наименование и адрес оператора: без них граждане не могут подключить полис",
-        todo_en="enter the data controller's name and address, or citizens cannot link a policy",
-        asks=("legal.operator",),
+    step = _step(
+        "OPERATOR",
+        bool(installation.value("medmost.toml", "legal", "operator")),
+        _("The data controller that citizens give consent to"),
+        _("enter the data controller's name and address, or citizens cannot link a policy"),
+        "legal.operator",
     )
+    return msgspec.structs.replace(step, required=False)
 
 
 def _is_real_address(address: str) -> bool:
@@ -212,6 +190,7 @@ def _is_real_address(address: str) -> bool:
     return bool(host) and not host.endswith(".invalid")
 
 
-def _step(code: str, done: bool, ru: str, en: str, todo_ru: str, todo_en: str, *asks: str) -> AccessStep:
-    ru, en, todo_ru, todo_en = map(apply_system_titles, (ru, en, todo_ru, todo_en))
+def _step(code: str, done: bool, title: Message, todo: Message, *asks: str) -> AccessStep:
+    ru, en = title.map(apply_system_titles)
+    todo_ru, todo_en = todo.map(apply_system_titles)
     return AccessStep(code=code, done=done, ru=ru, en=en, todo_ru=todo_ru, todo_en=todo_en, asks=asks)

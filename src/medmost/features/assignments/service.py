@@ -16,6 +16,7 @@ from medmost.features.assignments.schemas import Assignment, LeaveRecord, LetGo,
 from medmost.operations.base import WriteOperation
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.translation import gettext as _
 
 ASSIGNMENT_SECONDS: Final = 3600.0
 """The number of seconds after which an assignment expires, unless a decision ends it earlier."""
@@ -39,7 +40,7 @@ async def take_record(app: App, request: TakeRecord) -> Assignment:
 
     def write(tx: Transaction) -> None:
         if pairs.still_open(tx, request.pair) is None:
-            raise Fatal("MM-CLI-NOPAIR", f"Пары {request.pair} нет", f"there is no pair {request.pair}")
+            raise Fatal("MM-CLI-NOPAIR", _("there is no pair {pair}").format(pair=request.pair))
         lock_exclusive(tx)  # two users may submit at the same time
         current = assignments.get_for_pair(tx, request.pair, now)
         if current is not None and current.person not in (request.actor, request.instead_of):
@@ -79,8 +80,8 @@ def _already_assigned_error(assignment: assignments.Assignment) -> Fatal:
     since = f"{datetime.fromtimestamp(assignment.since, UTC).astimezone(MOSCOW):%H:%M}"
     return Fatal(
         "MM-RECORD-TAKEN",
-        f"Запись взял в работу другой сотрудник ({assignment.person}, {since}). "
-        "Если решаете вы, сначала возьмите её себе",
-        f"{assignment.person} has been working on this record since {since}. "
-        "To decide it yourself, take it over first",
+        _(
+            "{person} has been working on this record since {since}. "
+            "To decide it yourself, take it over first"
+        ).format(person=assignment.person, since=since),
     )

@@ -14,6 +14,7 @@ from medmost.systems.contract import Accepted, Cursor, Page, Write
 from medmost.systems.error_mapping import stale_error
 from medmost.systems.soap.client import SoapClient
 from medmost.systems.soap.envelope import Message, Templates, build_envelope
+from medmost.translation import gettext as _
 
 G = Side.GOSUSLUGI
 UPDATE: Final = "UpdateAppointmentStatus"
@@ -55,8 +56,12 @@ def _error_in(response: Message) -> Refused | None:
         code, text = code or "Fault", text or "".join(response.all("faultstring")[:1])
     if not code:
         return None
-    ru, en = f"КУ ФЭР не принял статус записи ({code})", f"КУ ФЭР rejected the visit status ({code})"
-    return Refused("MM-FER-REFUSED", ru, en, said=code, reason=text)
+    return Refused(
+        "MM-FER-REFUSED",
+        _("КУ ФЭР rejected the visit status ({code})").format(code=code),
+        said=code,
+        reason=text,
+    )
 
 
 class FerChannel:
@@ -92,11 +97,8 @@ class FerChannel:
         The hub has no operation for other fields, so changes to them count as delivered.
         """
         if write.ref is None:
-            ru, en = (
-                "КУ ФЭР записей не принимает: он сам спрашивает о них",
-                "КУ ФЭР does not accept new records; it queries them instead",
-            )
-            raise Refused("MM-FER-REFUSED", ru, en, said="create", reason=ru)
+            message = _("КУ ФЭР does not accept new records; it queries them instead")
+            raise Refused("MM-FER-REFUSED", message, said="create", reason=message.ru)
         await self._check_version(write.kind, write.ref, write.expected)
         before = self._fields_of(write.kind, write.base or {})
         after = self._fields_of(write.kind, write.doc)

@@ -11,6 +11,7 @@ from medmost.features.booking.directory import Directory, load_posts
 from medmost.features.booking.schemas import BookingCount, Bookings, ShowBookings
 from medmost.store.channels import bookings
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 
 async def show_bookings(app: App, request: ShowBookings) -> Bookings:
@@ -19,8 +20,7 @@ async def show_bookings(app: App, request: ShowBookings) -> Bookings:
         now = datetime.fromtimestamp(app.context.clock.now(), MOSCOW)
         day = datetime.fromisoformat(request.day or f"{now:%Y-%m-%d}").replace(tzinfo=MOSCOW)
     except ValueError:
-        ru, en = "день пишется так: 2026-12-24", "expected a date such as 2026-12-24"
-        raise Fatal("MM-CLI-DAY", ru, en) from None
+        raise Fatal("MM-CLI-DAY", _("expected a date such as 2026-12-24")) from None
     since, until = day.timestamp(), (day + timedelta(days=1)).timestamp()
     directory = Directory(app.context, load_posts(app.config.folder / "kinds"))
 

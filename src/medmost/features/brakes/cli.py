@@ -16,6 +16,7 @@ from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
 from medmost.terminal.results import OPERATIONS
+from medmost.translation import gettext as _
 
 PAGE: Final = 100
 """The number of records that one command prints."""
@@ -55,7 +56,7 @@ def release(
 ) -> None:
     """Release safety stops and resume synchronization."""
     if reason is None and not json and sys.stdin.isatty() and sys.stdout.isatty():
-        reason = typer.prompt(localized("Обоснование", "Reason for resuming"), default="")
+        reason = typer.prompt(localized(_("Reason for resuming")), default="")
     request = ReleaseBrakes(ids=ids, reason=reason or "", only=only or [], kind=kind)
     act(config, request, json)
 
@@ -63,29 +64,29 @@ def release(
 def print_brakes(rows: list[dict[str, Any]]) -> None:
     """Print each active brake with its reason and the recommended action."""
     if not rows:
-        print_localized("Защитных остановок нет", "No active safety stops")
+        print_localized(_("No active safety stops"))
         return
     from medmost.i18n.formatting import brake_in_words
 
     stops = table(
         "ID",
-        localized("код", "code"),
-        localized("система", "system"),
+        localized(_("code")),
+        localized(_("system")),
         translate("Data type"),
-        localized("с", "since"),
+        localized(_("since")),
     )
     for brake in rows:
-        kind = display_name(brake["kind"]) if brake["kind"] else localized("все", "all")
-        system = display_name(brake["system"]) or localized("обе", "both")
+        kind = display_name(brake["kind"]) if brake["kind"] else localized(_("all"))
+        system = display_name(brake["system"]) or localized(_("both"))
         stops.add_row(str(brake["id"]), Text(brake["code"], "red"), system, kind, at(brake["since"]))
     out.print(stops)
     for brake in rows:
         reason = REASONS[brake["code"]]
-        cause = localized(reason.ru, reason.en)
+        cause = localized(reason.cause)
         sentences = (
             f"{cause[:1].upper()}{cause[1:]}",
             brake_in_words(brake["why"], lang()),
-            localized(reason.do_ru, reason.do_en),
+            localized(reason.action),
         )
         text = " ".join(f"{part.rstrip('.')}." for part in sentences if part)
         print_wrapped(f"{brake['id']}: ", text)
@@ -95,20 +96,15 @@ def print_held_changes(brake: dict[str, Any]) -> None:
     """Print the changes that a brake holds, and the command that releases one of them."""
     print_brakes([brake])
     if not brake["rows"]:
-        print_localized("Задержанных изменений нет", "No changes are held")
+        print_localized(_("No changes are held"))
         return
     counts = ", ".join(f"{display_name(kind)} {count}" for kind, count in brake["count"].items())
-    print_localized(
-        f"Задержано: {counts}; удалений {brake['deletes']}", f"Held: {counts}; deletions {brake['deletes']}"
-    )
+    print_localized(_("Held: {counts}; deletions {deletes}").format(counts=counts, deletes=brake["deletes"]))
     out.print(held_changes_table(brake["rows"]))
     if brake["more"] is not None:
-        out.print(
-            localized("Следующая страница", "Next page")
-            + f": medmost brakes show {brake['id']} --after {brake['more']}"
-        )
+        out.print(localized(_("Next page")) + f": medmost brakes show {brake['id']} --after {brake['more']}")
     command = f"medmost brakes release {brake['id']} --only {brake['rows'][0]['id']}"
-    out.print(localized("Разрешить одно изменение", "To allow one change") + f": {command}")
+    out.print(localized(_("To allow one change")) + f": {command}")
 
 
 def held_changes_table(rows: list[dict[str, Any]]) -> Table:
@@ -117,11 +113,11 @@ def held_changes_table(rows: list[dict[str, Any]]) -> Table:
         "ID",
         translate("Data type"),
         translate("Record"),
-        localized("куда", "to"),
+        localized(_("to")),
         translate("Action"),
     )
     for row in rows:
-        operation = localized(*OPERATIONS[row["does"]]) if row["does"] else "–"
+        operation = localized(OPERATIONS[row["does"]]) if row["does"] else "–"
         fields = ", ".join(field["title"][lang()] for field in row.get("fields", []))
         released_label = f" ({translate('allowed', context='held change')})" if row["let_through"] else ""
         description = (f"{operation}: {fields}" if fields else operation) + released_label

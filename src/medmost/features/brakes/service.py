@@ -50,6 +50,7 @@ from medmost.store.schema.upgrade import UPGRADED_FROM
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import mapping_versions
 from medmost.sync.guards import brakes as brake_checks
+from medmost.translation import gettext as _
 
 RELEASE_ACTION: Final = "brakes.release"
 """The action name of a proposal to release a brake."""
@@ -169,11 +170,7 @@ def _get_active(tx: Transaction, ids: Collection[int]) -> list[StoredBrake]:
     active = brakes.by_ids(tx, ids)
     for id_ in ids:
         if id_ not in {brake.id for brake in active}:
-            raise Fatal(
-                "MM-CLI-BRAKE",
-                f"Защитной остановки {id_} нет: см. medmost brakes list",
-                f"there is no brake {id_}: see medmost brakes list",
-            )
+            raise Fatal("MM-CLI-BRAKE", _("there is no brake {id}: see medmost brakes list").format(id=id_))
     return active
 
 
@@ -181,8 +178,7 @@ def _not_held_error(ids: Collection[object]) -> Fatal:
     names = ", ".join(map(str, ids))
     return Fatal(
         "MM-CLI-BRAKE",
-        f"Этого защитная остановка не держит: {names}; см. medmost brakes show",
-        f"the safety stop does not hold this: {names}; see medmost brakes show",
+        _("the safety stop does not hold this: {names}; see medmost brakes show").format(names=names),
     )
 
 
@@ -302,8 +298,7 @@ def check_proposal(tx: Transaction, app: App, bulk: Bulk) -> None:
         if brake_rules.deletes(count, brake_checks.count_pairs(tx, kind), app.context.limits.deletes).stops:
             raise Fatal(
                 "MM-BULK-STALE",
-                "С тех пор удалено намного больше: отзовите предложение и предложите заново",
-                "many more records have been deleted since: withdraw the proposal and create a new one",
+                _("many more records have been deleted since: withdraw the proposal and create a new one"),
             )
 
 

@@ -14,6 +14,7 @@ from medmost.features.common.views import record_names
 from medmost.i18n.brakes import REASONS
 from medmost.i18n.formatting import format_value
 from medmost.i18n.labels import Choices, Label
+from medmost.translation import gettext as _
 from medmost.web.filters import list_query
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
@@ -102,13 +103,9 @@ async def release(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
         operation.kind = str(form.get("kind", ""))
     try:
         if not reason:
-            raise Fatal(
-                "MM-BRAKE-WHY",
-                "Напишите, почему обмен можно продолжить",
-                "explain why it is safe to resume synchronization",
-            )
+            raise Fatal("MM-BRAKE-WHY", _("explain why it is safe to resume synchronization"))
         if (scope == "marked" and not operation.only) or (scope == "kind" and not operation.kind):
-            raise Fatal("MM-BULK-NOTHING", "Ничего не отмечено", "nothing is selected")
+            raise Fatal("MM-BULK-NOTHING", _("nothing is selected"))
         result = await ports.run(operation)
     except MedmostError as error:
         return await _render_brake(request, ports, id_, error)

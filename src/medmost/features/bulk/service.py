@@ -46,6 +46,7 @@ from medmost.store.controls import bulk_proposals
 from medmost.store.controls.bulk_proposals import Bulk as StoredBulk
 from medmost.store.records import conflicts, deliveries, pairs
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 ACTIONS: Final = ("conflicts.resolve", "dead.retry", "dead.drop", "pairs.release")
 TWO_USER_ACTIONS: Final = ("conflicts.resolve", "dead.drop", brakes.RELEASE_ACTION)
@@ -76,8 +77,9 @@ async def propose_bulk(app: App, request: ProposeBulk) -> BulkPreview:
     ):
         raise Fatal(
             "MM-BULK-ACT",
-            f"Одним действием можно: {', '.join(ACTIONS)}; для конфликтов нужно одно решение",
-            f"the bulk actions are {', '.join(ACTIONS)}; conflicts require exactly one decision",
+            _("the bulk actions are {actions}; conflicts require exactly one decision").format(
+                actions=", ".join(ACTIONS)
+            ),
         )
     kinds = resolve_kinds(app, request.kind or None)
 
@@ -85,7 +87,7 @@ async def propose_bulk(app: App, request: ProposeBulk) -> BulkPreview:
         eligible = _eligible_items(tx, app, request, kinds)
         items = [id_ for id_ in request.ids if id_ in eligible] if request.ids else list(eligible)
         if not items:
-            raise Fatal("MM-BULK-NOTHING", "Здесь нечего делать", "no records match this action")
+            raise Fatal("MM-BULK-NOTHING", _("no records match this action"))
         now = app.context.clock.now()
         counts = dict(Counter(eligible[id_] for id_ in items))
         bulk = StoredBulk(
@@ -144,18 +146,14 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
     """
     bulk, actor = await _get_proposal(app, request.id), request.actor
     if bulk.act in TWO_USER_ACTIONS and actor == bulk.proposed_by:
-        raise Fatal(
-            "MM-BULK-SAME",
-            "Массовое действие должен утвердить другой сотрудник",
-            "this action affects many records: another user must approve it",
-        )
+        raise Fatal("MM-BULK-SAME", _("this action affects many records: another user must approve it"))
     if bulk.act == "conflicts.resolve" and not {"take", "leave", "value"} & set(bulk.how):
         raise Fatal(
             "MM-BULK-ERASED",
-            "Ответ предложения уничтожен вместе с данными одного из пациентов: "
-            "отзовите его и предложите заново",
-            "the decision was deleted together with the data of an erased patient: "
-            "withdraw the proposal and create a new one",
+            _(
+                "the decision was deleted together with the data of an erased patient: "
+                "withdraw the proposal and create a new one"
+            ),
         )
     if bulk.act == brakes.RELEASE_ACTION:
         await app.database.read(lambda tx: brakes.check_proposal(tx, app, bulk))
@@ -200,11 +198,7 @@ async def resolve_alike(app: App, request: ResolveAlike) -> Bulk:
     def read(tx: Transaction) -> list[int]:
         conflict = conflicts.by_id(tx, app.context.cipher, request.id)
         if conflict is None or conflict.state != "open":
-            raise Fatal(
-                "MM-CONFLICT-GONE",
-                f"Открытого конфликта {request.id} нет",
-                f"there is no open conflict {request.id}",
-            )
+            raise Fatal("MM-CONFLICT-GONE", _("there is no open conflict {id}").format(id=request.id))
         groups = grouping.group_similar(tx, app, conflict.kind, conflict.field)
         return groups.get(grouping.signature(conflict), [conflict.id])
 
@@ -230,7 +224,7 @@ async def undo_bulk(app: App, request: UndoBulk) -> Bulk:
     bulk = await _get_proposal(app, request.id)
     result = bulk.result or {}
     if bulk.act != "conflicts.resolve" or bulk.state != bulk_proposals.DONE or "undone" in result:
-        raise Fatal("MM-BULK-OVER", "Здесь нечего отменять", "there is nothing to undo")
+        raise Fatal("MM-BULK-OVER", _("there is nothing to undo"))
     skipped_ids = {line["id"] for line in result.get("skipped", [])}
     items, failed = [id_ for id_ in bulk.items if id_ not in skipped_ids], list[dict[str, Any]]()
     losing_side = Side(bulk.how["take"]).other if bulk.how.get("take") else None
@@ -365,7 +359,7 @@ def _bulk_fields(app: App, bulk: StoredBulk) -> dict[str, Any]:
 async def _get_proposal(app: App, id_: int) -> StoredBulk:
     bulk = await app.database.read(lambda tx: bulk_proposals.by_id(tx, app.context.cipher, id_))
     if bulk is None:
-        raise Fatal("MM-BULK-NONE", f"Предложения {id_} нет", f"there is no proposal {id_}")
+        raise Fatal("MM-BULK-NONE", _("there is no proposal {id}").format(id=id_))
     return bulk
 
 
@@ -374,7 +368,7 @@ async def _close_proposal(app: App, bulk: StoredBulk, state: str, actor: str) ->
 
     def write(tx: Transaction) -> None:
         if not bulk_proposals.decide(tx, app.context.cipher, bulk):
-            raise Fatal("MM-BULK-OVER", "Это предложение уже закрыто", "this proposal is already closed")
+            raise Fatal("MM-BULK-OVER", _("this proposal is already closed"))
         _write_journal_entry(
             tx, app, "bulk.approve" if state == bulk_proposals.DONE else "bulk.withdraw", actor, bulk
         )

@@ -15,6 +15,8 @@ from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, print_localized, print_wrapped
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 
 def check(
@@ -51,7 +53,7 @@ def _installation_details(config: Path | None) -> dict[str, str]:
     for side, system in ((Side.GOSUSLUGI, settings.systems.gosuslugi), (Side.EMIAS, settings.systems.emias)):
         details |= {
             f"address_{side.value}": system.base_url,
-            f"title_{side.value}": localized(*SYSTEM_NAMES[side]),
+            f"title_{side.value}": localized(SYSTEM_NAMES[side]),
         }
     return details
 
@@ -61,9 +63,9 @@ def print_findings(result: dict[str, Any]) -> None:
     marks = {"ok": ("✓", "green"), "warning": ("!", "yellow"), "problem": ("✗", "red")}
     for finding in result["findings"]:
         mark, color = marks[finding["severity"]]
-        message = f"{finding['code']} {localized(finding['ru'], finding['en'])}"
+        message = f"{finding['code']} {localized(Message.from_dict(finding))}"
         print_wrapped(f"{mark} ", message, prefix_style=color, style="bold red" if finding.get("red") else "")
         if finding.get("todo_ru"):
-            print_wrapped("    ", localized(finding["todo_ru"], finding["todo_en"]))
+            print_wrapped("    ", localized(Message(finding["todo_ru"], finding["todo_en"])))
     if result.get("report"):
-        print_localized(f"Отчёт: {result['report']}", f"Report: {result['report']}")
+        print_localized(_("Report: {report}").format(report=result["report"]))

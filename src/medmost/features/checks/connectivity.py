@@ -24,6 +24,8 @@ from medmost.features.checks.schemas import Severity
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
 from medmost.systems.contract import Health, Page, System, whole
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 SKEW_WARNING_SECONDS, SKEW_PROBLEM_SECONDS = 5.0, 60.0
 """The thresholds for the difference between a system's clock and the local clock, in seconds."""
@@ -37,15 +39,14 @@ MAX_INVALID_FRACTION = 0.5
 ERROR_FINDINGS = {
     "MM-SYS-CREDENTIALS": (
         "TOKEN",
-        "токен не выдан, учётные данные не приняты",
-        "no token was issued because the credentials were rejected",
+        _("no token was issued because the credentials were rejected"),
     ),
-    "MM-SYS-TOKEN": ("TOKEN", "токен не принят", "the token is not accepted"),
-    "MM-SYS-SIGNER": ("SIGNATURE", "подпись не создана", "the signature could not be created"),
-    "MM-SYS-CERTIFICATE": ("HTTPS", "соединение не защищено", "no secure connection"),
-    "MM-SYS-HTTPS": ("HTTPS", "соединение не защищено", "no secure connection"),
-    "MM-SYS-PROXY": ("PROXY", "нет соединения через прокси", "no connection through the proxy"),
-    "MM-SYS-DENIED": ("DENIED", "доступ закрыт", "access is denied"),
+    "MM-SYS-TOKEN": ("TOKEN", _("the token is not accepted")),
+    "MM-SYS-SIGNER": ("SIGNATURE", _("the signature could not be created")),
+    "MM-SYS-CERTIFICATE": ("HTTPS", _("no secure connection")),
+    "MM-SYS-HTTPS": ("HTTPS", _("no secure connection")),
+    "MM-SYS-PROXY": ("PROXY", _("no connection through the proxy")),
+    "MM-SYS-DENIED": ("DENIED", _("access is denied")),
 }
 
 Subscribe = Callable[[System], Awaitable[None]]
@@ -98,7 +99,7 @@ async def _check_system(
     sample_sizes = await asyncio.gather(
         *(_check_sample(sample_findings, system, mapping) for sample_findings, mapping in samples)
     )
-    for sample_findings, _ in samples:
+    for sample_findings, __ in samples:
         findings.findings += sample_findings.findings
     if subscribe is not None:
         await _check_webhooks(findings, system, subscribe)
@@ -110,22 +111,22 @@ async def _check_system(
 def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
     error = health.trouble
     if error is not None and error.code in ERROR_FINDINGS:
-        code, ru, en = ERROR_FINDINGS[error.code]
-        findings.add_error(code, error, ru, en)
+        code, message = ERROR_FINDINGS[error.code]
+        findings.add_error(code, error, message)
         return False
     if not health.reachable and error is None:
-        findings.say("UNREACHABLE", "problem", "нет соединения", "cannot be reached")
+        findings.say("UNREACHABLE", "problem", _("cannot be reached"))
         return False
     if error is not None:
         code = "ANSWER" if health.reachable else "UNREACHABLE"
-        unexpected_response = ("не отвечает как надо", "returned an unexpected response")
+        unexpected_response = _("returned an unexpected response")
         findings.add_error(
             code,
             error,
-            *(unexpected_response if health.reachable else ("нет соединения", "cannot be reached")),
+            (unexpected_response if health.reachable else _("cannot be reached")),
         )
         return False
-    findings.say("REACHABLE", "ok", "отвечает", "answers")
+    findings.say("REACHABLE", "ok", _("answers"))
     return True
 
 
@@ -133,12 +134,15 @@ def _check_signer(findings: FindingsBuilder, health: Health, environment: str) -
     if health.signer is None:
         return
     if health.warning is None:
-        findings.say("SIGNER", "ok", f"способ подписи {health.signer}", f"signs by {health.signer}")
+        findings.say("SIGNER", "ok", _("signs by {signer}").format(signer=health.signer))
         return
     severity: Severity = "warning" if environment == "stand" else "problem"
     en = health.warning_en or health.warning
     findings.say(
-        "SIGNER", severity, f"Подпись не по ГОСТ: {health.warning}", f"Not a GOST signature: {en}", red=True
+        "SIGNER",
+        severity,
+        _("Not a GOST signature: {reason}").format(reason=Message(health.warning, en)),
+        red=True,
     )
 
 
@@ -147,24 +151,18 @@ def _check_certificate(findings: FindingsBuilder, health: Health) -> None:
     if days is None:
         return
     if days < 0:
-        findings.say(
-            "CERTIFICATE", "problem", "сертификат подписи истёк", "the signing certificate has expired"
-        )
+        findings.say("CERTIFICATE", "problem", _("the signing certificate has expired"))
         return
     severity: Severity = "warning" if days < CERTIFICATE_WARNING_DAYS else "ok"
-    findings.say(
-        "CERTIFICATE", severity, f"сертификат подписи: осталось дней {days}", f"certificate: {days} days left"
-    )
+    findings.say("CERTIFICATE", severity, _("certificate: {days} days left").format(days=days))
 
 
 def _check_token(findings: FindingsBuilder, health: Health) -> None:
     seconds = health.token_seconds
     if seconds is None:
-        findings.say("TOKEN", "warning", "токен не получен", "there is no token")
+        findings.say("TOKEN", "warning", _("there is no token"))
         return
-    findings.say(
-        "TOKEN", "ok", f"токен принят, осталось {seconds} с", f"the token is accepted, {seconds} s left"
-    )
+    findings.say("TOKEN", "ok", _("the token is accepted, {seconds} s left").format(seconds=seconds))
 
 
 def _check_clock(findings: FindingsBuilder, health: Health) -> None:
@@ -174,9 +172,7 @@ def _check_clock(findings: FindingsBuilder, health: Health) -> None:
     severity: Severity = "ok"
     if abs(skew) > SKEW_WARNING_SECONDS:
         severity = "problem" if abs(skew) > SKEW_PROBLEM_SECONDS else "warning"
-    findings.say(
-        "CLOCK", severity, f"часы расходятся с нашими на {skew:+.1f} с", f"its clock is off by {skew:+.1f} s"
-    )
+    findings.say("CLOCK", severity, _("its clock is off by {skew:+.1f} s").format(skew=skew))
 
 
 # ---------------------------------------------------------------- samples
@@ -194,8 +190,7 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
         findings.add_error(
             "LIST",
             error,
-            f"{kind.title_ru}: список не читается",
-            f"{kind.name}: listing failed",
+            _("{kind}: listing failed").format(kind=Message(kind.title_ru, kind.name)),
             kind=kind.name,
         )
         return 0
@@ -211,27 +206,26 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
         invalid += bool(problems)
         errors.update({(problem.field, problem.reason) for problem in problems})
     severity: Severity = "ok"
-    ru = f"{kind.title_ru}: записей в образце {len(records)}, все подходят к сопоставлению"
-    en = f"{kind.name}: {len(records)} records in the sample, all valid"
+    message = _("{kind}: {count} records in the sample, all valid").format(
+        kind=Message(kind.title_ru, kind.name), count=len(records)
+    )
     if invalid:
         severity = "problem" if invalid > MAX_INVALID_FRACTION * len(records) else "warning"
-        ru = (
-            f"{kind.title_ru}: из {len(records)} записей не подходят {invalid} "
-            f"({_format_errors(kind, errors, 'ru')})"
-        )
-        en = (
-            f"{kind.name}: {invalid} of {len(records)} records are invalid "
-            f"({_format_errors(kind, errors, 'en')})"
+        message = _("{kind_name}: {invalid} of {count} records are invalid ({kind_kind})").format(
+            kind_name=Message(kind.title_ru, kind.name),
+            invalid=invalid,
+            count=len(records),
+            kind_kind=Message(_format_errors(kind, errors, "ru"), _format_errors(kind, errors, "en")),
         )
     by_name = {f"{field}: {reason}": count for (field, reason), count in errors.items()}
-    findings.say("SAMPLE", severity, ru, en, kind=kind.name, fields=by_name)
+    findings.say("SAMPLE", severity, message, kind=kind.name, fields=by_name)
     return len(records)
 
 
 def _format_errors(kind: Kind, error_counts: Counter[tuple[str, str]], lang: str) -> str:
     """Format each invalid field with its title, the reason and the number of affected records."""
     return ", ".join(
-        f"{kind.title_of(field, lang)}: {REASONS[reason][lang == 'en']} × {count}"
+        f"{kind.title_of(field, lang)}: {REASONS[reason].text(lang)} × {count}"
         for (field, reason), count in sorted(error_counts.items())
     )
 
@@ -248,31 +242,37 @@ async def _check_webhooks(findings: FindingsBuilder, system: System, subscribe: 
     try:
         await subscribe(system)
     except MedmostError as error:
-        findings.add_error(
-            "WEBHOOKS", error, "подписка на изменения не оформлена", "not subscribed to changes"
-        )
+        findings.add_error("WEBHOOKS", error, _("not subscribed to changes"))
     else:
-        findings.say("WEBHOOKS", "ok", "подписка на изменения действует", "subscribed to changes")
+        findings.say("WEBHOOKS", "ok", _("subscribed to changes"))
 
 
 async def _check_rate_limit(findings: FindingsBuilder, system: System, max_page_size: int) -> None:
     """Report how the system handles concurrent requests, and the size of the largest sampled page."""
     measurement = await measure(system)
     if measurement.held_back:
-        ru = f"из {CONCURRENT_PROBES} вызовов сразу отклонено как слишком частые {measurement.held_back}"
-        en = f"out of {CONCURRENT_PROBES} concurrent calls, {measurement.held_back} were rate limited"
-        findings.say("LIMITS", "warning", ru, en)
+        findings.say(
+            "LIMITS",
+            "warning",
+            _("out of {concurrent_probes} concurrent calls, {held_back} were rate limited").format(
+                concurrent_probes=CONCURRENT_PROBES, held_back=measurement.held_back
+            ),
+        )
         return
     total_ms, slowest_ms = round(measurement.seconds * 1000), round(measurement.slowest * 1000)
-    ru = (
-        f"{CONCURRENT_PROBES} вызовов сразу приняты за {total_ms} мс, самый долгий {slowest_ms} мс; "
-        f"страница списка — до {max_page_size} записей"
+    findings.say(
+        "LIMITS",
+        "ok",
+        _(
+            "{concurrent_probes} concurrent calls took {total_ms} ms, the slowest {slowest_ms} ms; "
+            "pages of up to {max_page_size} records"
+        ).format(
+            concurrent_probes=CONCURRENT_PROBES,
+            total_ms=total_ms,
+            slowest_ms=slowest_ms,
+            max_page_size=max_page_size,
+        ),
     )
-    en = (
-        f"{CONCURRENT_PROBES} concurrent calls took {total_ms} ms, the slowest {slowest_ms} ms; "
-        f"pages of up to {max_page_size} records"
-    )
-    findings.say("LIMITS", "ok", ru, en)
 
 
 # ---------------------------------------------------------------- response times
@@ -305,8 +305,8 @@ async def measure(system: System) -> ProbeTimings:
         return time.perf_counter() - started_at, error is not None and error.code == RATE_LIMIT_CODE
 
     started_at = time.perf_counter()
-    results = await asyncio.gather(*(timed_probe() for _ in range(CONCURRENT_PROBES)))
+    results = await asyncio.gather(*(timed_probe() for __ in range(CONCURRENT_PROBES)))
     elapsed = time.perf_counter() - started_at
     return ProbeTimings(
-        elapsed, max(seconds for seconds, _ in results), sum(rate_limited for _, rate_limited in results)
+        elapsed, max(seconds for seconds, __ in results), sum(rate_limited for __, rate_limited in results)
     )

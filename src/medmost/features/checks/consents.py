@@ -10,6 +10,8 @@ from medmost.features.citizen.consent import is_version_reused
 from medmost.features.links.consent_template import load_template
 from medmost.features.links.consent_terms import SERVICES, UNNAMED_RECIPIENT, Terms, find_gaps
 from medmost.store.transaction import Transaction
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 
 def check_consents(tx: Transaction, terms: Terms) -> list[CheckFinding]:
@@ -22,19 +24,18 @@ def _check_template(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:
     except Fatal as error:
         yield _finding(
             error.code,
-            (f"граждане не могут подключить полис: {error.ru}", f"citizens cannot link a policy: {error.en}"),
-            ("исправьте templates/consent.yaml", "correct templates/consent.yaml"),
+            _("citizens cannot link a policy: {error}").format(error=error),
+            _("correct templates/consent.yaml"),
             "problem",
         )
         return
     if is_version_reused(tx, template):
         yield _finding(
             "MM-LINK-VERSION",
-            (
-                f"текст согласия изменён, а номер редакции остался прежним: {template.version}",
-                f"the text of the consent has changed, but its version is still {template.version}",
+            _("the text of the consent has changed, but its version is still {version}").format(
+                version=template.version
             ),
-            ("измените version в templates/consent.yaml", "change version in templates/consent.yaml"),
+            _("change version in templates/consent.yaml"),
         )
 
 
@@ -45,25 +46,13 @@ def _check_recipients(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:
     counts = ", ".join(f"{SERVICES[name]}: {count}" for name, count in gaps.by_recipient.items())
     yield _finding(
         UNNAMED_RECIPIENT,
-        (
-            (
-                f"согласий, в которых назван не каждый получатель: {gaps.total} ({counts}); "
-                f"электронных: {gaps.online}, бумажных: {gaps.paper}"
-            ),
-            (
-                f"consents that do not name every recipient: {gaps.total} ({counts}); "
-                f"online: {gaps.online}, on paper: {gaps.paper}"
-            ),
-        ),
-        (
-            (
-                "попросите граждан обновить согласие на странице /link или отключите канал; "
-                "получателей, названных в бумажном бланке, перечислите в legal.paper_recipients"
-            ),
-            (
-                "ask the citizens to renew their consent at /link, or disable the channel; "
-                "list the recipients that the paper form names in legal.paper_recipients"
-            ),
+        _(
+            "consents that do not name every recipient: {total} ({counts}); online: {online}, on paper: "
+            "{paper}"
+        ).format(total=gaps.total, counts=counts, online=gaps.online, paper=gaps.paper),
+        _(
+            "ask the citizens to renew their consent at /link, or disable the channel; "
+            "list the recipients that the paper form names in legal.paper_recipients"
         ),
     )
 
@@ -76,25 +65,18 @@ def _check_legal_bases(terms: Terms) -> Iterator[CheckFinding]:
         names = ", ".join(missing)
         yield _finding(
             "MM-LINK-BASIS",
-            (
-                "в согласии не названо правовое основание обработки, которая продолжается после отзыва",
-                "the consent states no legal basis for the processing that continues after a withdrawal",
-            ),
-            (f"укажите основание: {names}", f"state the basis in {names}"),
+            _("the consent states no legal basis for the processing that continues after a withdrawal"),
+            _("state the basis in {names}").format(names=names),
         )
 
 
-def _finding(
-    code: str, text: tuple[str, str], todo: tuple[str, str], severity: Severity = "warning"
-) -> CheckFinding:
-    return CheckFinding(
+def _finding(code: str, text: Message, todo: Message, severity: Severity = "warning") -> CheckFinding:
+    return CheckFinding.create(
         code=code,
         severity=severity,
         system="",
         kind="",
-        ru=text[0],
-        en=text[1],
+        message=text,
         red=severity == "problem",
-        todo_ru=todo[0],
-        todo_en=todo[1],
+        todo=todo,
     )

@@ -16,6 +16,8 @@ from medmost.features.insurance.client import create_ferzl_client
 from medmost.systems.error_mapping import RemoteError, error_for_status
 from medmost.systems.signing import gost
 from medmost.systems.soap.envelope import CONTENT_TYPES, build_envelope
+from medmost.translation import EMPTY, Message, verbatim
+from medmost.translation import gettext as _
 
 _UNAVAILABLE = frozenset({401, 403, 404, 502, 503, 504})
 """HTTP statuses that mean that a request did not reach the SOAP service."""
@@ -41,12 +43,17 @@ async def _check_insurance_register(app: App) -> list[CheckFinding]:
     try:
         await register.probe(str(uuid4()))
     except MedmostError as error:
-        ru = "проверьте url и token раздела ferzl в systems.toml; обмен идёт и без ФЕРЗЛ"
-        en = "check url and token under ferzl in systems.toml; synchronization continues without ФЕРЗЛ"
-        return [_finding("MM-CHECK-FERZL", error.ru, error.en, "warning", (ru, en))]
+        return [
+            _finding(
+                "MM-CHECK-FERZL",
+                Message.of(error),
+                "warning",
+                _("check url and token under ferzl in systems.toml; synchronization continues without ФЕРЗЛ"),
+            )
+        ]
     finally:
         await register.close()
-    return [_finding("MM-CHECK-FERZL", "ФЕРЗЛ отвечает", "ФЕРЗЛ answers")]
+    return [_finding("MM-CHECK-FERZL", _("ФЕРЗЛ answers"))]
 
 
 async def _check_status_events(app: App) -> list[CheckFinding]:
@@ -56,12 +63,13 @@ async def _check_status_events(app: App) -> list[CheckFinding]:
     try:
         await events.next_answer()  # the message is not removed from the queue
     except MedmostError as error:
-        ru = "проверьте url раздела gosuslugi.smev3 в systems.toml; статусы заявлений ждут"
-        en = "check url under gosuslugi.smev3 in systems.toml; request statuses stay queued"
-        return [_finding("MM-CHECK-SMEV", f"СМЭВ 3: {error.ru}", f"СМЭВ 3: {error.en}", "problem", (ru, en))]
+        message = _("check url under gosuslugi.smev3 in systems.toml; request statuses stay queued")
+        return [
+            _finding("MM-CHECK-SMEV", verbatim("СМЭВ 3: {error}").format(error=error), "problem", message)
+        ]
     finally:
         await events.close()
-    return [_finding("MM-CHECK-SMEV", "СМЭВ 3 отвечает", "СМЭВ 3 answers")]
+    return [_finding("MM-CHECK-SMEV", _("СМЭВ 3 answers"))]
 
 
 async def _check_remd(app: App) -> list[CheckFinding]:
@@ -75,29 +83,22 @@ async def _check_remd(app: App) -> list[CheckFinding]:
     try:
         await remd.search(Search(organization=organization, edition=edition, since=now - 1, until=now), now)
     except Refused as error:
-        ru, en = f"РЭМД отклонил пробный поиск: {error.ru}", f"РЭМД rejected the test search: {error.en}"
-        advice = (
-            "проверьте url, client_entity_id и organizations раздела gosuslugi.remd в systems.toml",
-            "check url, client_entity_id and organizations under gosuslugi.remd in systems.toml",
-        )
-        return [_finding("MM-CHECK-REMD", ru, en, "warning", advice)]
+        message = _("РЭМД rejected the test search: {error}").format(error=error)
+        advice = _("check url, client_entity_id and organizations under gosuslugi.remd in systems.toml")
+        return [_finding("MM-CHECK-REMD", message, "warning", advice)]
     except MedmostError as error:
-        ru = "проверьте url раздела gosuslugi.remd в systems.toml; документы ждут отправки"
-        en = "check url under gosuslugi.remd in systems.toml; documents stay queued"
-        return [_finding("MM-CHECK-REMD", f"РЭМД: {error.ru}", f"РЭМД: {error.en}", "problem", (ru, en))]
+        message = _("check url under gosuslugi.remd in systems.toml; documents stay queued")
+        return [_finding("MM-CHECK-REMD", verbatim("РЭМД: {error}").format(error=error), "problem", message)]
     finally:
         await remd.close()
-    return [_finding("MM-CHECK-REMD", "РЭМД отвечает", "РЭМД responds")]
+    return [_finding("MM-CHECK-REMD", _("РЭМД responds"))]
 
 
 async def _check_editions(app: App) -> list[CheckFinding]:
     read = partial(visibility_warnings, drafts=app.drafts, kinds=document_kinds(app.context))
-    advice = (
-        "загрузите актуальные справочники (medmost dictionaries load) или обратитесь к оператору РЭМД",
-        "load the current dictionaries (medmost dictionaries load), or contact the operator of РЭМД",
-    )
+    advice = _("load the current dictionaries (medmost dictionaries load), or contact the operator of РЭМД")
     return [
-        _finding("MM-CHECK-EDITION", warning["ru"], warning["en"], "warning", advice)
+        _finding("MM-CHECK-EDITION", Message.from_dict(warning), "warning", advice)
         for warning in await app.database.read(read)
     ]
 
@@ -112,19 +113,14 @@ def _check_document_defaults(app: App) -> list[CheckFinding]:
         or not any(drafts.editions[number].uses_builtin_defaults for number in numbers)
     ):
         return []
-    ru = (
-        "в документы подставляются неподтверждённые значения: первичное обращение, поликлиника как место "
-        "оказания помощи, амбулаторный случай, амбулаторная карта, оплата по ОМС, причина отмены «Другое»"
-    )
-    en = (
+    message = _(
         "documents contain unconfirmed defaults: a first visit, an outpatient clinic, an outpatient case, "
         "an outpatient medical record, payment by OMS, and “other” as the cancellation reason"
     )
-    advice = (
-        "если они верны, задайте gosuslugi.remd.defaults_confirmed = true; иначе — documents/assumed.xml",
-        "if they are correct, set gosuslugi.remd.defaults_confirmed; if not, edit documents/assumed.xml",
+    advice = _(
+        "if they are correct, set gosuslugi.remd.defaults_confirmed; if not, edit documents/assumed.xml"
     )
-    return [_finding("MM-CHECK-DEFAULTS", ru, en, "warning", advice)]
+    return [_finding("MM-CHECK-DEFAULTS", message, "warning", advice)]
 
 
 async def _check_booking_services(app: App) -> list[CheckFinding]:
@@ -143,13 +139,17 @@ async def _check_booking_services(app: App) -> list[CheckFinding]:
                     Side.GOSUSLUGI, response.status, RemoteError(str(response.status), ""), None
                 )
         except MedmostError as error:
-            ru = f"проверьте {name} раздела gosuslugi.fer в systems.toml"
-            en = f"check {name} under gosuslugi.fer in systems.toml"
+            message = _("check {name} under gosuslugi.fer in systems.toml").format(name=name)
             findings.append(
-                _finding("MM-CHECK-FER", f"{title}: {error.ru}", f"{title}: {error.en}", "problem", (ru, en))
+                _finding(
+                    "MM-CHECK-FER",
+                    verbatim("{title}: {error}").format(title=title, error=error),
+                    "problem",
+                    message,
+                )
             )
         else:
-            findings.append(_finding("MM-CHECK-FER", f"{title} отвечает", f"{title} responds"))
+            findings.append(_finding("MM-CHECK-FER", _("{title} responds").format(title=title)))
         finally:
             await client.close()
     return findings
@@ -158,18 +158,12 @@ async def _check_booking_services(app: App) -> list[CheckFinding]:
 def _check_gost_library() -> list[CheckFinding]:
     if gost.is_native():
         return []
-    ru = "хэши ГОСТ вычисляются на Python: проверка подписи большого документа займёт минуты"
-    en = "GOST digests are computed in Python, so checking the signature of a large document takes minutes"
-    advice = (
-        "установите Libgcrypt 1.9 или новее (libgcrypt20)",
-        "install Libgcrypt 1.9 or newer (libgcrypt20)",
+    message = _(
+        "GOST digests are computed in Python, so checking the signature of a large document takes minutes"
     )
-    return [_finding("MM-CHECK-GOST", ru, en, "warning", advice)]
+    advice = _("install Libgcrypt 1.9 or newer (libgcrypt20)")
+    return [_finding("MM-CHECK-GOST", message, "warning", advice)]
 
 
-def _finding(
-    code: str, ru: str, en: str, severity: Severity = "ok", todo: tuple[str, str] = ("", "")
-) -> CheckFinding:
-    return CheckFinding(
-        code=code, severity=severity, system="", kind="", ru=ru, en=en, todo_ru=todo[0], todo_en=todo[1]
-    )
+def _finding(code: str, message: Message, severity: Severity = "ok", todo: Message = EMPTY) -> CheckFinding:
+    return CheckFinding.create(code=code, severity=severity, system="", kind="", message=message, todo=todo)

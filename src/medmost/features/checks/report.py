@@ -14,41 +14,24 @@ import orjson
 from medmost.domain.errors import Fatal
 from medmost.files.access import reason
 from medmost.files.reports import page
+from medmost.translation import gettext as _
 
 SUFFIXES = (".html", ".json")
 _LABELS = {
-    "ru": {
-        "title": "Проверка связи medmost",
-        "good": "Всё в порядке",
-        "bad": "Есть препятствия",
-        "when": "Когда",
-        "where": "Среда",
-        "version": "Версия medmost",
-        "address": "Адрес",
-        "finding": "Что видно",
-        "code": "Код",
-        "todo": "Что делать",
-        "ok": "хорошо",
-        "warning": "внимание",
-        "problem": "препятствие",
-        "signed": "Проверил (подпись, дата)",
-    },
-    "en": {
-        "title": "medmost connection check",
-        "good": "All checks passed",
-        "bad": "Problems were found",
-        "when": "When",
-        "where": "Environment",
-        "version": "medmost version",
-        "address": "Address",
-        "finding": "Finding",
-        "code": "Code",
-        "todo": "What to do",
-        "ok": "OK",
-        "warning": "warning",
-        "problem": "problem",
-        "signed": "Checked by (signature, date)",
-    },
+    "title": _("medmost connection check"),
+    "good": _("All checks passed"),
+    "bad": _("Problems were found"),
+    "when": _("When"),
+    "where": _("Environment"),
+    "version": _("medmost version"),
+    "address": _("Address"),
+    "finding": _("Finding"),
+    "code": _("Code"),
+    "todo": _("What to do"),
+    "ok": _("OK"),
+    "warning": _("warning"),
+    "problem": _("problem"),
+    "signed": _("Checked by (signature, date)"),
 }
 
 
@@ -60,9 +43,7 @@ def check_report_target(path: Path) -> Path:
     """
     if path.suffix.lower() not in SUFFIXES:
         raise Fatal(
-            "MM-CLI-FILE",
-            f"{path.name}: имя отчёта должно оканчиваться на .html или .json",
-            f"{path.name}: the report's name must end in .html or .json",
+            "MM-CLI-FILE", _("{path}: the report's name must end in .html or .json").format(path=path.name)
         )
     return path
 
@@ -80,8 +61,16 @@ def write_check_report(result: Mapping[str, Any], facts: Mapping[str, str], path
         if path.suffix.lower() == ".json":
             path.write_bytes(orjson.dumps(report, option=orjson.OPT_INDENT_2) + b"\n")
         else:
-            text = page("check.html", "medmost.features.checks", told=report, words=_LABELS[lang], lang=lang)
+            text = page(
+                "check.html",
+                "medmost.features.checks",
+                told=report,
+                words={name: label.text(lang) for name, label in _LABELS.items()},
+                lang=lang,
+            )
             path.write_text(text, encoding="utf-8")
     except OSError as error:
-        ru, en = reason(path, error)
-        raise Fatal("MM-CLI-FILE", f"отчёт не записан: {ru}", f"the report was not written: {en}") from error
+        message = reason(path, error)
+        raise Fatal(
+            "MM-CLI-FILE", _("the report was not written: {reason}").format(reason=message)
+        ) from error

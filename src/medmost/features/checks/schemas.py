@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Any, Literal
 
 from msgspec import Struct
 
 from medmost.operations.base import Request, operation
 from medmost.operations.rights import Right
+from medmost.translation import EMPTY, Message
 
 Severity = Literal["ok", "warning", "problem"]
 
@@ -32,6 +33,11 @@ class CheckFinding(Struct, frozen=True, kw_only=True):
     red: bool = False
     todo_ru: str = ""
     todo_en: str = ""
+
+    @classmethod
+    def create(cls, *, message: Message, todo: Message = EMPTY, **fields: Any) -> CheckFinding:
+        """Create a finding from its message and its recommended action."""
+        return cls(ru=message.ru, en=message.en, todo_ru=todo.ru, todo_en=todo.en, **fields)
 
 
 class CheckedSystems(Struct):

@@ -17,18 +17,20 @@ from medmost.features.journal.anchoring import check_anchoring
 from medmost.features.keys.secret_reload import check_secrets
 from medmost.features.links.consent_terms import terms_of
 from medmost.features.notifications.service import check_hosts
-from medmost.i18n.names import kind_name
+from medmost.i18n.names import kind_label
 from medmost.operations.progress import Progress
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.capabilities import limits_of
 from medmost.systems.adapter.definition.language import SystemFile
+from medmost.translation import gettext as _
+from medmost.translation import verbatim
 
 CHECK_STEPS = 3
 """Both systems, the federal services and the installation itself."""
 
 
-async def check_systems(app: App, _: CheckSystems, progress: Progress) -> CheckedSystems:
+async def check_systems(app: App, _request: CheckSystems, progress: Progress) -> CheckedSystems:
     """Check both systems and the installation, and return the findings with recommended actions."""
     environment = app.config.environment.name
     progress("check", 0, CHECK_STEPS)
@@ -58,15 +60,13 @@ async def check_systems(app: App, _: CheckSystems, progress: Progress) -> Checke
     report.findings += await app.database.read(partial(check_consents, terms=terms))
     if not app.config.legal.operator:
         report.findings.append(
-            CheckFinding(
+            CheckFinding.create(
                 code="MM-LINK-CLOSED",
                 severity="warning",
                 system="",
                 kind="",
-                ru="граждане не могут подключить полис: согласие не называет оператора",
-                en="citizens cannot link a policy: the consent does not name a data controller",
-                todo_ru="впишите наименование и адрес оператора: legal.operator",
-                todo_en="set the data controller's name and address in legal.operator",
+                message=_("citizens cannot link a policy: the consent does not name a data controller"),
+                todo=_("set the data controller's name and address in legal.operator"),
             )
         )
     return CheckedSystems(report.healthy, report.findings)
@@ -86,50 +86,46 @@ def unsupported_guarantees(config: Config) -> list[CheckFinding]:
     The result is empty for the built-in system definitions.
     """
     return [
-        CheckFinding(
+        CheckFinding.create(
             code="MM-CHECK-PROMISE",
             severity="warning",
             system=side.value,
             kind="",
-            ru=f"{system.title.ru}: {ru}",
-            en=f"{system.title.en}: {en}",
-            todo_ru="так устроена система: учтите это в работе; "
-            "что она выполняет, показывает medmost system try",
-            todo_en="this is a limitation of the system; `medmost system try` lists what it supports",
+            message=verbatim("{title}: {reason}").format(title=system.title, reason=message),
+            todo=_("this is a limitation of the system; `medmost system try` lists what it supports"),
         )
         for side, system in systems_of(config).items()
-        for ru, en in limits_of(system)
+        for message in limits_of(system)
     ]
 
 
 def _mapping_findings(tx: Transaction, app: App) -> list[CheckFinding]:
     """Return warnings for mapping changes that await approval and for fields held because of schema drift."""
     pending_mappings = [
-        CheckFinding(
+        CheckFinding.create(
             code="MM-CHECK-MAPPING",
             severity="warning",
             system="",
             kind=kind,
-            ru=f"изменение сопоставления полей ожидает утверждения: {kind_name(kind, 'ru')}",
-            en=f"a mapping has changed and waits for approval: {kind_name(kind, 'en')}",
-            todo_ru="medmost mapping diff, затем medmost mapping apply",
-            todo_en="medmost mapping diff, then medmost mapping apply",
+            message=_("a mapping has changed and waits for approval: {kind_name}").format(
+                kind_name=kind_label(kind)
+            ),
+            todo=_("medmost mapping diff, then medmost mapping apply"),
         )
         for kind in mapping_versions.in_state(tx, "waiting")
     ]
     held_fields = [
-        CheckFinding(
+        CheckFinding.create(
             code="MM-CHECK-DRIFT",
             severity="warning",
             system=item.system,
             kind=item.kind,
-            ru=f"{kind_name(item.kind, 'ru')}: "
-            f"поле «{app.context.kind(item.kind).title_of(item.field, 'ru')}» задержано, "
-            "система показывает его иначе",
-            en=f"{kind_name(item.kind, 'en')}: {app.context.kind(item.kind).title_of(item.field, 'en')} "
-            "is held because the system now returns it in a different format",
-            todo_ru="medmost mapping drift",
-            todo_en="medmost mapping drift",
+            message=_(
+                "{kind_name}: {title} is held because the system now returns it in a different format"
+            ).format(
+                kind_name=kind_label(item.kind), title=app.context.kind(item.kind).field_title(item.field)
+            ),
+            todo=verbatim("medmost mapping drift"),
         )
         for item in drift.standing(tx)
         if item.risk == "breaking"

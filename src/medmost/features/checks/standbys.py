@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from medmost.app import App
 from medmost.features.checks.schemas import CheckFinding
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.store.backends.postgresql_replication import Replication
@@ -29,21 +30,24 @@ async def check_standbys(app: App) -> list[CheckFinding]:
 
 def finding(replication: Replication) -> CheckFinding:
     if replication.synchronous:
-        return CheckFinding(
-            code=CODE, severity="ok", system="", kind="",
-            ru="PostgreSQL: транзакции подтверждает синхронная реплика",
-            en="PostgreSQL: a synchronous standby confirms every commit",
-        )  # fmt: skip
-    todo_ru = "задайте synchronous_standby_names на основном сервере и переключайтесь только на эту реплику"
-    todo_en = "set synchronous_standby_names on the primary, and fail over only to that standby"
+        return CheckFinding.create(
+            code=CODE,
+            severity="ok",
+            system="",
+            kind="",
+            message=_("PostgreSQL: a synchronous standby confirms every commit"),
+        )
+    todo = _("set synchronous_standby_names on the primary, and fail over only to that standby")
     if not replication.observable:
-        todo_ru += "; пока его нет, выдайте пользователю базы роль pg_read_all_stats"
-        todo_en += "; until then, grant pg_read_all_stats to the database user"
-    return CheckFinding(
-        code=CODE, severity="warning", system="", kind="",
-        ru=f"PostgreSQL: нет синхронной реплики (асинхронных подключено: {replication.standbys}), "
-           "при переключении база может потерять отзыв согласия или удаление данных",
-        en=f"PostgreSQL: no synchronous standby ({replication.standbys} asynchronous connected), "
-           "so the database can lose a consent withdrawal or an erasure in a failover",
-        todo_ru=todo_ru, todo_en=todo_en,
-    )  # fmt: skip
+        todo = _("{todo}; until then, grant pg_read_all_stats to the database user").format(todo=todo)
+    return CheckFinding.create(
+        code=CODE,
+        severity="warning",
+        system="",
+        kind="",
+        message=_(
+            "PostgreSQL: no synchronous standby ({standbys} asynchronous connected), so the database can "
+            "lose a consent withdrawal or an erasure in a failover"
+        ).format(standbys=replication.standbys),
+        todo=todo,
+    )

@@ -34,6 +34,7 @@ from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
+from medmost.translation import gettext as _
 
 NOT_MINE: Final = "MM-REPORT-NOT-MINE"
 MAX_REPORTS, WINDOW_SECONDS = 10, 86400.0
@@ -51,11 +52,10 @@ def clean_text(text: str, *, required: bool) -> str:
         "".join(char for char in line if not unicodedata.category(char).startswith("C")) for line in lines
     ).strip()
     if len(cleaned) > MAX_TEXT_LENGTH or (required and not cleaned):
-        ru, en = (
-            f"введите текст не длиннее {MAX_TEXT_LENGTH} знаков",
-            f"enter up to {MAX_TEXT_LENGTH} characters",
+        raise Refused(
+            "MM-REPORT-TEXT",
+            _("enter up to {max_text_length} characters").format(max_text_length=MAX_TEXT_LENGTH),
         )
-        raise Refused("MM-REPORT-TEXT", ru, en)
     return cleaned
 
 
@@ -71,7 +71,7 @@ def reportable_row(tx: Transaction, context: Context, choice: Choice, pair: int,
     for row in rows:
         if row.pair.id == pair and row.state not in (PairState.CLOSED, PairState.NO_CONSENT):
             return row
-    raise Refused("MM-REPORT-RECORD", "этой записи нет в вашем списке", "this record is not in your list")
+    raise Refused("MM-REPORT-RECORD", _("this record is not in your list"))
 
 
 def submit(
@@ -92,15 +92,15 @@ def submit(
     if sum(now - report.created_at < WINDOW_SECONDS for report in earlier) >= MAX_REPORTS:
         raise Refused(
             "MM-REPORT-LIMIT",
-            f"за сутки можно отправить не больше {MAX_REPORTS} обращений: напишите в службу поддержки",
-            f"you can send up to {MAX_REPORTS} reports a day: please contact support",
+            _("you can send up to {max_reports} reports a day: please contact support").format(
+                max_reports=MAX_REPORTS
+            ),
         )
     # Releases 0.1.0 and 0.2.0 would send the record, and clear its block when they save the pair.
     if topic is Topic.NOT_MINE and isinstance(tx, SharedTransaction) and not tx.exclude_old_releases():
         raise Refused(
             "MM-REPORT-UPGRADE",
-            "сервис обновляется, обращение не принято: повторите позже или напишите в службу поддержки",
-            "the service is being upgraded, so your report was not accepted: try later or contact support",
+            _("the service is being upgraded, so your report was not accepted: try later or contact support"),
         )
     assert row.patient_index is not None
     id_ = citizen_reports.add(
@@ -212,8 +212,9 @@ async def decide_report(app: App, request: DecideReport) -> CitizenReport:
         if report is None or not (
             report.state is ReportState.OPEN or (report.blocks_record and not request.confirmed)
         ):
-            ru = f"Обращения {request.id} нет, или решение по нему уже принято"
-            raise Fatal("MM-REPORT-NONE", ru, f"report {request.id} does not exist or has been decided")
+            raise Fatal(
+                "MM-REPORT-NONE", _("report {id} does not exist or has been decided").format(id=request.id)
+            )
         state = ReportState.CONFIRMED if request.confirmed else ReportState.REJECTED
         citizen_reports.decide(tx, context.cipher, report, state, reply, request.actor, context.clock.now())
         work = UnitOfWork(tx, context, f"report.{state}")

@@ -34,6 +34,8 @@ from medmost.sync.engine.recovery import withdraw_durably
 from medmost.sync.inbound.patient_links import read_backlog
 from medmost.systems.gosuslugi.login import EsiaLogin, login_error, unverified_account_error
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.linking")
 RETURN: Final = "/link/esia"
@@ -82,9 +84,7 @@ class Linking:
         started = self._visits.begin(back, lang, self._context.clock.now())
         if started is None:
             raise refused(
-                "MM-LINK-CROWDED",
-                "сейчас входит слишком много людей: попробуйте через минуту",
-                "too many people are logging in just now: try again in a minute",
+                "MM-LINK-CROWDED", _("too many people are logging in just now: try again in a minute")
             )
         cookie, visit = started
         return cookie, await self._login.address(visit.state, visit.verifier, self._back)
@@ -123,8 +123,7 @@ class Linking:
         if not self.terms.legal.operator:
             raise refused(
                 "MM-LINK-CLOSED",
-                "подключить полис пока нельзя: не указан оператор персональных данных",
-                "policies cannot be linked yet because the data controller is not configured",
+                _("policies cannot be linked yet because the data controller is not configured"),
             )
         try:
             return consent.document(lang, self.terms)
@@ -132,8 +131,7 @@ class Linking:
             log.warning("the consent template is invalid; policies cannot be linked", reason=error.en)
             raise refused(
                 "MM-LINK-CLOSED",
-                "подключить полис сейчас нельзя: текст согласия недоступен",
-                "policies cannot be linked now because the text of the consent is unavailable",
+                _("policies cannot be linked now because the text of the consent is unavailable"),
             ) from error
 
     async def story(self, visit: Visit, at: int, lang: Lang) -> history.PolicyHistory:
@@ -209,14 +207,12 @@ class Linking:
         choice = _chosen(await self.choices(visit), at)
         document = self.document(lang)
         if not _equal(document.sha256, digest):
-            raise refused(
-                "MM-LINK-CONSENT",
-                "текст согласия за это время изменился: прочтите его ещё раз",
-                "the text of the consent has changed: please read it again",
-            )
+            raise refused("MM-LINK-CONSENT", _("the text of the consent has changed: please read it again"))
         if not choice.of_age:
             state = "adult" if choice.holder.child else "too_young"
-            raise refused("MM-LINK-AGE", POLICY_HELP_LABELS["ru"][state], POLICY_HELP_LABELS["en"][state])
+            raise refused(
+                "MM-LINK-AGE", Message(POLICY_HELP_LABELS["ru"][state], POLICY_HELP_LABELS["en"][state])
+            )
         representative = _account(visit) if choice.holder.child else None
         if choice.link is not None and not choice.obstacle:
             link_id = choice.link.id
@@ -258,18 +254,10 @@ class Linking:
         The error does not reveal which detail did not match.
         """
         if choice.other:
-            raise refused(
-                "MM-LINK-OTHER",
-                "у этого человека уже подключён другой полис: сначала отключите его",
-                "another policy of this person is linked: unlink it first",
-            )
+            raise refused("MM-LINK-OTHER", _("another policy of this person is linked: unlink it first"))
         now = self._context.clock.now()
         if not self._visits.may_try(account, now):
-            raise refused(
-                "MM-LINK-ATTEMPTS",
-                "слишком много попыток: попробуйте через час или обратитесь в поддержку",
-                "too many attempts: try again in an hour or contact support",
-            )
+            raise refused("MM-LINK-ATTEMPTS", _("too many attempts: try again in an hour or contact support"))
         policy = None
         if choice.verified:
             policy = await policy_at(
@@ -373,23 +361,20 @@ def _origin(address: str) -> str | None:
 
 
 def _not_linked() -> Refused:
-    return refused("MM-LINK-NONE", "этот полис не подключён", "this policy is not linked")
+    return refused("MM-LINK-NONE", _("this policy is not linked"))
 
 
 def _no_session() -> Refused:
     return refused(
-        "MM-LINK-SESSION",
-        "вход начат в другом окне или слишком давно: войдите ещё раз",
-        "the login was started in another window or too long ago: log in again",
+        "MM-LINK-SESSION", _("the login was started in another window or too long ago: log in again")
     )
 
 
 def _not_confirmed() -> Refused:
     return refused(
         "MM-LINK-NOT-CONFIRMED",
-        "подтвердить этот полис не удалось. Проверьте данные полиса на Госуслугах и в "
-        "поликлинике или обратитесь "
-        "в поддержку",
-        "this policy could not be confirmed. Check its data at Gosuslugi and at the clinic, "
-        "or contact support",
+        _(
+            "this policy could not be confirmed. Check its data at Gosuslugi and at the clinic, or contact "
+            "support"
+        ),
     )

@@ -31,6 +31,7 @@ from medmost.features.links.create import refused
 from medmost.i18n.labels import CitizenLabel
 from medmost.i18n.names import Lang
 from medmost.store.channels.citizen_reports import Topic
+from medmost.translation import gettext as _
 from medmost.web.filters import MAX_DIGITS
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
@@ -120,9 +121,7 @@ async def agree(request: CitizenRequest, ports: Ports) -> Response[Any]:
     form = await _form(request, visit)
     if form.get("agreed") != "yes":
         raise refused(
-            "MM-LINK-CONSENT",
-            "отметьте, что вы прочитали согласие и даёте его",
-            "select the checkbox to confirm that you have read and accept the consent",
+            "MM-LINK-CONSENT", _("select the checkbox to confirm that you have read and accept the consent")
         )
     read: Lang = "en" if form.get("read") == "en" else "ru"
     await linking.agree(visit, _at(form), form.get("sha256", ""), read)
@@ -205,7 +204,7 @@ async def receipt(request: CitizenRequest, ports: Ports, number: FromQuery[int])
     linking, visit = _visit(request, ports)
     found = next((item for item in await linking.receipts(visit) if item.link.id == number), None)
     if found is None:
-        raise refused("MM-LINK-RECEIPT", "такого подтверждения отзыва нет", "there is no such receipt")
+        raise refused("MM-LINK-RECEIPT", _("there is no such receipt"))
     view, text = presenters.receipt_of(found, _lang(request, visit)), await linking.consent_text(found.link)
     return _page(request, ports, visit, "receipt.html", receipt=view, text=text)
 
@@ -309,7 +308,7 @@ def _page(
 
 def _open(ports: ConsolePorts) -> Linking:
     if ports.linking is None:
-        raise refused("MM-LINK-CLOSED", "подключение здесь не включено", "linking is not open here")
+        raise refused("MM-LINK-CLOSED", _("linking is not open here"))
     return ports.linking
 
 
@@ -317,9 +316,7 @@ def _visit(request: CitizenRequest, ports: ConsolePorts) -> tuple[Linking, Visit
     linking = _open(ports)
     visit = linking.visit(_cookie(request, linking))
     if visit is None:
-        raise refused(
-            "MM-LINK-SESSION", "вход устарел: войдите ещё раз", "the login has expired: log in again"
-        )
+        raise refused("MM-LINK-SESSION", _("the login has expired: log in again"))
     return linking, visit
 
 
@@ -355,7 +352,7 @@ def _topic(text: str) -> Topic:
 
 
 def _invalid_form() -> Refused:
-    return refused("MM-LINK-FORM", "откройте страницу заново и повторите", "reload the page and try again")
+    return refused("MM-LINK-FORM", _("reload the page and try again"))
 
 
 def _lang(request: CitizenRequest, visit: Visit | None) -> Lang:

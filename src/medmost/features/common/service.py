@@ -16,6 +16,7 @@ from medmost.store.filters import RecordFilter
 from medmost.store.history import journal
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 
 def resolve_kinds(app: App, kind: str | None) -> list[str]:
@@ -33,8 +34,7 @@ def resolve_kinds(app: App, kind: str | None) -> list[str]:
         allowed = ", ".join(app.context.mappings)
         raise Fatal(
             "MM-CLI-KIND",
-            f"Нет такого типа данных: {kind}; есть {allowed}",
-            f"no such data type: {kind}; expected one of {allowed}",
+            _("no such data type: {kind}; expected one of {allowed}").format(kind=kind, allowed=allowed),
         )
     return [name]
 
@@ -118,7 +118,7 @@ def kind_title(app: App, kind: str) -> dict[str, str]:
 def field_title(app: App, kind: str, field: str) -> dict[str, str]:
     """Return the field's title, keyed by language. Fall back to its name if no mapping defines it."""
     if field == "*":
-        return {"ru": "вся запись", "en": "the whole record"}
+        return _("the whole record").as_dict()
     mapping = app.context.mappings.get(kind)
     return {lang: mapping.kind.title_of(field, lang) if mapping else field for lang in ("ru", "en")}
 

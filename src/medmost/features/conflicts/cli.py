@@ -21,30 +21,27 @@ from medmost.terminal.execute import act, ask, perform
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
 from medmost.terminal.output import lang, localized, out, print_error, print_localized
+from medmost.translation import gettext as _
 
 
 def print_bulk_result(bulk: dict[str, Any]) -> None:
     """Print the number of conflicts that a bulk decision resolved, or that it needs approval."""
     if bulk["state"] == "proposed":
-        ru = f"Конфликтов: {bulk['number']}. Другой пользователь должен утвердить решение в веб-консоли"
         out.print(
             localized(
-                ru, f"{bulk['number']} conflicts. Another user must approve the decision in the web console"
+                _("{number} conflicts. Another user must approve the decision in the web console").format(
+                    number=bulk["number"]
+                )
             )
         )
     else:
-        out.print(
-            localized(
-                f"Разрешено конфликтов: {bulk['result']['done']}",
-                f"Conflicts resolved: {bulk['result']['done']}",
-            )
-        )
+        out.print(localized(_("Conflicts resolved: {done}").format(done=bulk["result"]["done"])))
 
 
 def print_conflicts(page: dict[str, Any]) -> None:
     """Print a table of conflicts. If values were requested, include both and indicate the likely one."""
     if not page["rows"]:
-        print_localized("Конфликтов нет", "No conflicts")
+        print_localized(_("No conflicts"))
         return
     has_values = "codes" in page["rows"][0]
     sides = tuple(map(display_name, SYSTEM_NAMES)) if has_values else ()
@@ -56,12 +53,9 @@ def print_conflicts(page: dict[str, Any]) -> None:
     out.print(conflict_table)
     if page["more"] is not None:
         shown, total = len(page["rows"]), page["count"]
-        print_localized(
-            f"Показано {shown} из {total}, см. --limit", f"Showing {shown} of {total}; see --limit"
-        )
-    ru = "Подробнее: medmost conflicts show ID; разрешить: medmost conflicts resolve ID --take emias"
+        print_localized(_("Showing {shown} of {total}; see --limit").format(shown=shown, total=total))
     print_localized(
-        ru, "Details: medmost conflicts show ID; to resolve: medmost conflicts resolve ID --take emias"
+        _("Details: medmost conflicts show ID; to resolve: medmost conflicts resolve ID --take emias")
     )
 
 
@@ -92,10 +86,13 @@ def print_conflict(row: dict[str, Any]) -> None:
         out.print(f"{CONFLICT_STATE_LABELS[lang()][row['state']]}{how}{by}")
         return
     command = f"medmost conflicts resolve {row['id']} --take emias"
-    print_localized(f"Разрешить: {command} (или gosuslugi)", f"To resolve: {command} (or gosuslugi)")
+    print_localized(_("To resolve: {command} (or gosuslugi)").format(command=command))
     if row["alike"] > 1:
-        ru = f"Аналогичных конфликтов: {row['alike']}. Разрешить все: {command} --alike"
-        print_localized(ru, f"Similar conflicts: {row['alike']}. To resolve them all: {command} --alike")
+        print_localized(
+            _("Similar conflicts: {alike}. To resolve them all: {command} --alike").format(
+                alike=row["alike"], command=command
+            )
+        )
 
 
 conflicts_app = typer.Typer(no_args_is_help=True, help="Review and resolve conflicts")
@@ -125,10 +122,10 @@ def conflicts_list(
     page_request = ListConflictPage(
         state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=limit
     )
-    _, page = perform(config, page_request)
+    __, page = perform(config, page_request)
     while page["more"] is not None and len(page["rows"]) < limit:
         page_request.after, page_request.limit = page["more"], limit - len(page["rows"])
-        _, next_page = perform(config, page_request)
+        __, next_page = perform(config, page_request)
         page = next_page | {"rows": page["rows"] + next_page["rows"]}
     print_conflicts(page)
 
@@ -163,17 +160,11 @@ def conflicts_resolve(
     The decision is rejected if the record has changed in the meantime.
     """
     if (take is None) == (set_ is None) or take not in (None, "gosuslugi", "emias") or (alike and not take):
-        print_error(
-            Fatal(
-                "MM-CLI-RESOLVE",
-                "Укажите одно из двух: --take gosuslugi|emias или --set ПОЛЕ=ЗНАЧЕНИЕ",
-                "specify either --take gosuslugi|emias or --set FIELD=VALUE",
-            )
-        )
+        print_error(Fatal("MM-CLI-RESOLVE", _("specify either --take gosuslugi|emias or --set FIELD=VALUE")))
         raise typer.Exit(2)
     if alike and take is not None:
         ask(config, ResolveAlike(id=id_, take=take), json, at_terminal=print_bulk_result)
-    field, _, value = (set_ or "").partition("=")
+    field, __, value = (set_ or "").partition("=")
     request = ResolveConflict(id=id_, take=take, field=field, value=value or None)
     act(config, request, json)
 

@@ -18,6 +18,7 @@ from medmost.store.records.conflicts import Conflict
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.translation import gettext as _
 
 DECIDED: Final = ("resolved", "decided")
 """The states of a conflict that was resolved by a user or by a rule."""
@@ -87,11 +88,7 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
     """
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)
     if conflict is None or conflict.state not in DECIDED:
-        raise Fatal(
-            "MM-CONFLICT-GONE",
-            f"Разрешённого конфликта {request.id} нет",
-            f"there is no decided conflict {request.id}",
-        )
+        raise Fatal("MM-CONFLICT-GONE", _("there is no decided conflict {id}").format(id=request.id))
     work = UnitOfWork(tx, app.context, "conflict.restore", app.context.new_correlation_id())
     work.load([conflict.pair])
     row = work.rows.get(conflict.pair)
@@ -103,8 +100,7 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
     ):
         raise Fatal(
             "MM-CONFLICT-STALE",
-            "Это значение не вернуть: оно уже стоит в обеих системах, или поле с тех пор изменилось",
-            "this value cannot be restored: both systems already have it, or the field has changed since",
+            _("this value cannot be restored: both systems already have it, or the field has changed since"),
         )
     value = conflict.gosuslugi if request.take == Side.GOSUSLUGI else conflict.emias
     decisions.decide(row.pair, conflict.field, value)

@@ -50,13 +50,15 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.translation import gettext as _
+from medmost.translation import verbatim
 
 MAX_REASON_LENGTH, MAX_PAGE_SIZE = 500, 1000
 DECISION_TEXTS = {
-    "gosuslugi": ("выбрано значение Госуслуг", "the Gosuslugi value was chosen"),
-    "emias": ("выбрано значение ЕМИАС", "the EMIAS value was chosen"),
-    "value": ("введено новое значение", "a new value was entered"),
-    "leave": ("оба значения оставлены без изменений", "both sides were left unchanged"),
+    "gosuslugi": _("the Gosuslugi value was chosen"),
+    "emias": _("the EMIAS value was chosen"),
+    "value": _("a new value was entered"),
+    "leave": _("both sides were left unchanged"),
 }
 """The Russian and English description of each type of decision."""
 
@@ -142,9 +144,7 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
     def read(tx: Transaction) -> Conflict:
         conflict = conflicts.by_id(tx, app.context.cipher, request.id)
         if conflict is None:
-            raise Fatal(
-                "MM-CLI-NOCONFLICT", f"Конфликта {request.id} нет", f"there is no conflict {request.id}"
-            )
+            raise Fatal("MM-CLI-NOCONFLICT", _("there is no conflict {id}").format(id=request.id))
         row = pairs.by_ids(tx, app.context.cipher, [conflict.pair]).get(conflict.pair)
         line = conflict_line(app, conflict, row, request.values)
         successor = _superseding_conflict(tx, app, conflict)
@@ -214,11 +214,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     """
     take, value, leave = Side(request.take) if request.take else None, request.value, request.leave
     if (take is not None) + (value is not None) + leave > 1:
-        raise Fatal(
-            "MM-CONFLICT-FIELD",
-            "Укажите ровно одно: take, value или leave",
-            "specify exactly one of: take, value, leave",
-        )
+        raise Fatal("MM-CONFLICT-FIELD", _("specify exactly one of: take, value, leave"))
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)
     if conflict is None or not (conflict.state == "open" or _superseding_conflict(tx, app, conflict)):
         raise _not_open_error(conflict, request.id)
@@ -229,25 +225,17 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     expected_versions = (conflict.g_version, conflict.e_version)
     if conflict.state != "open" or (row.pair.gosuslugi.version, row.pair.emias.version) != expected_versions:
         raise Fatal(
-            "MM-CONFLICT-STALE",
-            "Запись с тех пор изменилась: откройте конфликт ещё раз",
-            "the record has changed in the meantime: review the conflict again",
+            "MM-CONFLICT-STALE", _("the record has changed in the meantime: review the conflict again")
         )
     chosen = None
     if take:
         chosen = (row.pair.side(take).now or {}).get(conflict.field)
     elif not leave and request.field != conflict.field:
-        raise Fatal(
-            "MM-CONFLICT-FIELD",
-            f"Конфликт в поле {conflict.field}",
-            f"the conflict is about {conflict.field}",
-        )
+        raise Fatal("MM-CONFLICT-FIELD", _("the conflict is about {field}").format(field=conflict.field))
     elif value is not None and conflict.field != "*":
         chosen = app.context.mappings[conflict.kind].typed(conflict.field, value)
     if leave and conflict.field == "*":
-        raise Fatal(
-            "MM-CONFLICT-FIELD", "Здесь можно только --take", "this conflict can only be resolved with --take"
-        )
+        raise Fatal("MM-CONFLICT-FIELD", _("this conflict can only be resolved with --take"))
     snapshot = msgspec.msgpack.encode(
         decisions.take_snapshot(row.pair, conflict.field, whole=conflict.field == WHOLE_RECORD)
     )
@@ -306,15 +294,15 @@ def undo(tx: Transaction, app: App, id_: int, actor: str) -> None:
     ):
         raise Fatal(
             "MM-CONFLICT-OVER",
-            "Отменить уже нельзя: решение отправлено. Восстановите значение на странице конфликта",
-            "too late to undo: the decision has been sent. Restore the previous value on the conflict page",
+            _(
+                "too late to undo: the decision has been sent. Restore the previous value on the conflict "
+                "page"
+            ),
         )
     snapshot = msgspec.msgpack.decode(b64decode(conflict.verdict["before"]), type=decisions.DecisionSnapshot)
     if any(row.pair.side(side).version not in (-1, state.version) for side, state in snapshot.sides.items()):
         raise Fatal(
-            "MM-CONFLICT-STALE",
-            "Запись с тех пор изменилась: решение отменить нельзя",
-            "the record has changed in the meantime: the decision cannot be undone",
+            "MM-CONFLICT-STALE", _("the record has changed in the meantime: the decision cannot be undone")
         )
     decisions.restore_snapshot(row.pair, conflict.field, snapshot)
     conflicts.reopen(tx, app.context.cipher, conflict)
@@ -333,13 +321,14 @@ def _is_in_flight(row: PairRow, field: str) -> bool:
 def _not_open_error(conflict: StoredConflict | None, id_: int) -> Fatal:
     """Build the error for a conflict that is not open. If a user resolved it, report who did and how."""
     if conflict is None or conflict.state != "resolved":
-        return Fatal("MM-CONFLICT-GONE", f"Открытого конфликта {id_} нет", f"there is no open conflict {id_}")
+        return Fatal("MM-CONFLICT-GONE", _("there is no open conflict {id}").format(id=id_))
     how = str(conflict.verdict.get("how", ""))
-    ru, en = map(apply_system_titles, DECISION_TEXTS.get(how, (how, how)))
+    decision = DECISION_TEXTS.get(how, verbatim(how)).map(apply_system_titles)
     return Fatal(
         "MM-CONFLICT-GONE",
-        f"Конфликт {id_} уже разрешён ({conflict.decided_by}): {ru}",
-        f"the conflict {id_} has been decided by {conflict.decided_by}: {en}",
+        _("the conflict {id} has been decided by {decided_by}: {reason}").format(
+            id=id_, decided_by=conflict.decided_by, reason=decision
+        ),
     )
 
 
@@ -355,9 +344,7 @@ def _superseding_conflict(tx: Transaction, app: App, previous: StoredConflict) -
 def _decide_presence(row: PairRow, winner: Side | None) -> None:
     """Resolve a conflict between a deletion in one system and an update in the other in favor of `winner`."""
     if winner is None:
-        raise Fatal(
-            "MM-CONFLICT-FIELD", "Здесь можно только --take", "this conflict can only be resolved with --take"
-        )
+        raise Fatal("MM-CONFLICT-FIELD", _("this conflict can only be resolved with --take"))
     for deleted_side in [side for side in Side if row.pair.side(side).presence != Presence.HERE]:
         # A side where the record no longer exists has no pending decisions.
         for name in tuple(row.pair.wanted):

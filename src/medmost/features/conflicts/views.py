@@ -28,6 +28,7 @@ from medmost.features.conflicts.schemas import (
 from medmost.features.pairs.schemas import Card, ListClinics, ShowCard
 from medmost.i18n.formatting import compared, format_value
 from medmost.i18n.names import Lang
+from medmost.translation import gettext as _
 from medmost.web.filters import MAX_DIGITS, kept_filters, list_address, parse_filters, to_operation_fields
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user, is_htmx_request
@@ -57,7 +58,7 @@ def conflict_context(row: dict[str, Any], lang: Lang) -> dict[str, Any]:
     If values are included, they are split into segments, with the differences highlighted.
     """
     if "codes" in row:
-        texts = {side: format_value(row[side], row["codes"], lang) for side, _ in SIDES}
+        texts = {side: format_value(row[side], row["codes"], lang) for side, __ in SIDES}
         row["pieces"] = {side: compared(texts[side], texts[other]) for side, other in SIDES}
     return row | {"moved": False}
 
@@ -192,7 +193,7 @@ def field_comparisons(card: Card, lang: Lang) -> list[tuple[str, str, Any, Any]]
     """Return each field's name, baseline and both values in segments, omitting fields that have no value."""
     rows = []
     for name in card.fields:
-        gosuslugi, emias = ((card.sides[side].now or {}).get(name) for side, _ in SIDES)
+        gosuslugi, emias = ((card.sides[side].now or {}).get(name) for side, __ in SIDES)
         baseline = (card.sides["emias"].settled or {}).get(name)
         if (gosuslugi, emias, baseline) != (None, None, None):
             gosuslugi_text, emias_text, baseline_text = (
@@ -230,9 +231,7 @@ async def resolve(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
     try:
         if choice == "set" and field != "*" and not value.strip():
             raise Fatal(
-                "MM-MAP-VALUE",
-                "Введите значение: пустое стёрло бы поле в обеих системах",
-                "Enter a value: an empty value would clear the field in both systems",
+                "MM-MAP-VALUE", _("Enter a value: an empty value would clear the field in both systems")
             )
         await ports.run(decision)
     except MedmostError as error:
@@ -266,7 +265,7 @@ async def resolve_alike(request: WebRequest, ports: Ports, id_: Id) -> Response[
     take = str((await request.form()).get("take", ""))
     try:
         if take not in tuple(Side):
-            raise Fatal("MM-CONFLICT-FIELD", "Выберите одну из систем", "choose one of the systems")
+            raise Fatal("MM-CONFLICT-FIELD", _("choose one of the systems"))
         bulk = await ports.run(ResolveAlike(id=id_, take=take, undo=True))
     except MedmostError as error:
         return await _render_conflict(request, ports, id_, error)

@@ -11,29 +11,29 @@ from medmost.terminal.execute import act, ask
 from medmost.terminal.formatting import at, display_name, kind_label, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
 from medmost.terminal.output import localized, out, print_localized
+from medmost.translation import gettext as _
 
 
 def print_dead_letters(rows: list[dict[str, Any]]) -> None:
     """Print a table of dead letters."""
     if not rows:
-        print_localized("Недоставленных изменений нет", "No failed deliveries")
+        print_localized(_("No failed deliveries"))
         return
     delivery_table = table(
         "ID",
         translate("Record"),
-        localized("куда", "to"),
-        localized("с", "since"),
+        localized(_("to")),
+        localized(_("since")),
         translate("Reason"),
     )
     for row in rows:
         reason = localized(
-            f"{row['reason']}, попыток {row['attempts']}", f"{row['reason']}, {row['attempts']} attempts"
+            _("{reason}, {attempts} attempts").format(reason=row["reason"], attempts=row["attempts"])
         )
         key = f"{kind_label(row)} {row.get('key') or ''}".strip()
         delivery_table.add_row(row["id"], key, display_name(row["side"]), at(row["since"]), reason)
     out.print(delivery_table)
-    ru = "Повторить: medmost dead retry ID; отменить: medmost dead drop ID"
-    print_localized(ru, "To retry: medmost dead retry ID; to discard: medmost dead drop ID")
+    print_localized(_("To retry: medmost dead retry ID; to discard: medmost dead drop ID"))
 
 
 dead_app = typer.Typer(no_args_is_help=True, help="Manage changes not delivered within 72 hours")

@@ -17,6 +17,7 @@ from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.translation import gettext as _
 
 
 async def list_dead(app: App, request: ListDead) -> list[Dead]:
@@ -94,11 +95,9 @@ def _load_dead_letters(work: UnitOfWork, ids: list[str]) -> list[deliveries.Deli
     dead_letters = []
     work.load([int(pair) for id_ in ids if (pair := str(id_).partition(".")[0]).isdigit()])
     for id_ in ids:
-        pair, _, side = str(id_).partition(".")
+        pair, __, side = str(id_).partition(".")
         row = work.deliveries.get((int(pair), side)) if pair.isdigit() else None
         if row is None or row.state != DeliveryState.DEAD:
-            raise Fatal(
-                "MM-CLI-DEAD", f"Нет такой недоставленной записи: {id_}", f"no such dead delivery: {id_}"
-            )
+            raise Fatal("MM-CLI-DEAD", _("no such dead delivery: {id}").format(id=id_))
         dead_letters.append(row)
     return dead_letters

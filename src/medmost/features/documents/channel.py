@@ -35,6 +35,7 @@ from medmost.sync.pairs.context import Context
 from medmost.systems.channels import RegistryDifference
 from medmost.systems.contract import Accepted, Cursor, HandsOverDocuments, Page, Unready, Write
 from medmost.systems.signing.signer import Signer, request_doctor_signature
+from medmost.translation import gettext as _
 
 SIGNATURE_POLL_SECONDS = 300.0
 """Seconds between polls for the doctor's signature."""
@@ -224,7 +225,7 @@ class RemdChannel:
         if response.what == "stopped":
             return Unready(WaitReason.ORGANIZATION, blocked_organizations.FIRST_PROBE_SECONDS)
         if outdated and response.what == "registered":
-            raise Stale("MM-SYS-STALE", "РЭМД: есть более новый документ", "РЭМД has a newer document")
+            raise Stale("MM-SYS-STALE", _("РЭМД has a newer document"))
         if outdated:
             return Unready(WaitReason.REGISTRY, 1.0)
         if response.error is not None:
@@ -250,8 +251,7 @@ class RemdChannel:
         if days_left is not None and days_left < 0:
             raise Transient(
                 "MM-SYS-SIGNER",
-                "срок действия сертификата организации истёк: замените его",
-                "the organization's certificate has expired; replace it",
+                _("the organization's certificate has expired; replace it"),
                 retry_after=SIGNATURE_POLL_SECONDS,
                 arrived=False,
             )
@@ -268,6 +268,7 @@ def _wait_for_registry(seconds: float, *, outdated: bool) -> Accepted | Unready:
 
 def cannot_cancel_error() -> Refused:
     """Return the error for a document that stays registered although its record is canceled or deleted."""
-    ru = "документ зарегистрирован, а его запись отменена или удалена: обратитесь к оператору РЭМД"
-    en = "the document is registered, but its record was canceled or deleted; contact the РЭМД operator"
-    return Refused("MM-DOC-CANCEL", ru, en, said="MM-DOC-CANCEL", reason=ru)
+    message = _(
+        "the document is registered, but its record was canceled or deleted; contact the РЭМД operator"
+    )
+    return Refused("MM-DOC-CANCEL", message, said="MM-DOC-CANCEL", reason=message.ru)

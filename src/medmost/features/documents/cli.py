@@ -16,6 +16,7 @@ from medmost.terminal.execute import act, ask, finish, perform
 from medmost.terminal.formatting import at, display_name, table
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
 from medmost.terminal.output import err, lang, localized, out, print_localized
+from medmost.translation import gettext as _
 
 app = typer.Typer()
 
@@ -75,9 +76,7 @@ def show_(
     Exit with 1 if values are missing.
     """
     if key is None and not what.isdecimal():
-        raise typer.BadParameter(
-            localized("нужен номер документа либо ТИП и КЛЮЧ", "specify either an ID, or KIND and KEY")
-        )
+        raise typer.BadParameter(localized(_("specify either an ID, or KIND and KEY")))
     request = ShowDocument(id=int(what)) if key is None else ShowDocument(kind=what, key=key)
     code, response = perform(config, request)
     if json:
@@ -113,22 +112,15 @@ def sign(
 def show(response: dict[str, Any]) -> None:
     for block in response["stopped"]:
         since = at(block["since"])
-        message = localized(
-            "РЭМД не принимает документы организации", "РЭМД is rejecting all documents of organization"
-        )
+        message = localized(_("РЭМД is rejecting all documents of organization"))
         out.print(f"{message} {block['organization']}: {block['code']} ({since})", style="red")
     if withheld := response["withheld"]:
-        out.print(
-            localized(
-                f"Согласие отозвано, файлы не выдаются: {withheld}",
-                f"Consent withdrawn, files withheld: {withheld}",
-            )
-        )
+        out.print(localized(_("Consent withdrawn, files withheld: {withheld}").format(withheld=withheld)))
     if not response["rows"]:
-        print_localized("Таких документов нет", "No matching documents")
+        print_localized(_("No matching documents"))
         return
     has_numbers = any(row["emdr_id"] for row in response["rows"])
-    titles = localized("Документ|Запись|Врач|Составлен", "Document|Record|Doctor|Created").split("|")
+    titles = localized(_("Document|Record|Doctor|Created")).split("|")
     output = table("ID", *titles, *(["РЭМД"] if has_numbers else []))
     for row in response["rows"]:
         name = f"{row['edition_name'][lang()]} ({row['edition']})"
@@ -140,10 +132,11 @@ def show(response: dict[str, Any]) -> None:
 def show_missing_data(response: dict[str, Any]) -> None:
     valid, invalid = response["whole"], response["lacking"]
     print_localized(
-        f"Документы готовы у {valid} записей, не хватает данных у {invalid}",
-        f"{valid} records can become documents, {invalid} have missing data",
+        _("{valid} records can become documents, {invalid} have missing data").format(
+            valid=valid, invalid=invalid
+        )
     )
-    output = table(*localized("Записей|Тип данных|Чего нет", "Records|Data type|Missing data").split("|"))
+    output = table(*localized(_("Records|Data type|Missing data")).split("|"))
     for row in response["lacks"]:
         output.add_row(str(row["records"]), display_name(row["kind"]), row["why"][lang()])
     if response["lacks"]:

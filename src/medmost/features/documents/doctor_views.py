@@ -21,7 +21,7 @@ from medmost.domain.errors import Fatal, MedmostError, Refused
 from medmost.features.documents.cda.preview import read_preview
 from medmost.features.documents.schemas import ListDocuments, ShowDocument, SignDocument
 from medmost.features.documents.views import read_signature
-from medmost.i18n.labels import Label
+from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
@@ -43,8 +43,7 @@ class UploadResult(msgspec.Struct, frozen=True):
 def _snils(request: WebRequest) -> str:
     if snils := current_user(request).snils:
         return snils
-    message = Label("Your account has no SNILS. Contact an administrator.")
-    raise Fatal("MM-USER-SNILS", message.text("ru"), message.text("en"))
+    raise Fatal("MM-USER-SNILS", _("Your account has no SNILS. Contact an administrator."))
 
 
 async def _render(
@@ -68,7 +67,7 @@ async def _render(
         "signing.html",
         rows=rows,
         has_more=len(queue) > MAX_BATCH,
-        overdue={line.id for line, _ in rows if line.made_at < cutoff},
+        overdue={line.id for line, __ in rows if line.made_at < cutoff},
         results=results,
         trouble=error,
     )
@@ -120,10 +119,11 @@ def _document_id(file_name: str) -> int:
     """Return the ID at the start of a name such as `17.xml.sig`, as signing tools name their output."""
     if match := _DOCUMENT_ID.match(re.split(r"[/\\]", file_name)[-1]):
         return int(match[0])
-    ru = "имя файла должно начинаться с номера документа, например 17.xml.sig"
-    en = "the file name must start with the document's ID, such as 17.xml.sig"
-    raise Refused("MM-DOC-SIGNATURE", f"Подпись не принята: {ru}", f"signature rejected: {en}", reason=ru)
+    message = _("the file name must start with the document's ID, such as 17.xml.sig")
+    raise Refused(
+        "MM-DOC-SIGNATURE", _("signature rejected: {reason}").format(reason=message), reason=message.ru
+    )
 
 
 def _batch_error() -> Fatal:
-    return Fatal("MM-DOC-BATCH", f"Выберите от 1 до {MAX_BATCH} файлов", f"select 1 to {MAX_BATCH} files")
+    return Fatal("MM-DOC-BATCH", _("select 1 to {max_batch} files").format(max_batch=MAX_BATCH))

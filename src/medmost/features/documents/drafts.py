@@ -32,6 +32,8 @@ from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.translation import Message, join
+from medmost.translation import gettext as _
 
 EDITIONS: Final[Mapping[str, Sequence[str]]] = {
     "result": ("186", "174", "110", "75"),
@@ -101,12 +103,12 @@ class DraftBuilder:
         for kind in kinds:
             for number in self.editions_of(kind):
                 if number not in self.editions:
-                    raise _edition_error(number, "для неё нет шаблона", "it has no template")
+                    raise _edition_error(number, _("it has no template"))
             catalog, today = self.catalog(tx), self._time(None).date()
             in_use = [edition.number for edition in self.in_use(tx, kind)]
             for number in self._configured.get(kind, in_use):
                 if obstacle := catalog.obstacle(number, today):
-                    raise _edition_error(number, *obstacle)
+                    raise _edition_error(number, obstacle)
 
     def catalog(self, tx: Transaction) -> EditionCatalog:
         """Return the official status of the editions."""
@@ -189,15 +191,12 @@ class DraftBuilder:
         context, kind = self._context, row.pair.kind
         doc = row.pair.emias.doc
         if doc is None:
-            raise _no_document_error(
-                "о ней нечего сказать: пациент не подключён или её уже нет",
-                "the patient is not linked, or the record was deleted",
-            )
+            raise _no_document_error(_("the patient is not linked, or the record was deleted"))
         record = context.mappings[kind].read(Side.EMIAS, doc).fields | (carried or {})
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         if (edition := self._edition(tx, kind, record, created.date(), registered)) is None:
-            raise _no_document_error("для таких записей нет редакции", "no edition applies to it")
+            raise _no_document_error(_("no edition applies to it"))
         number = DocumentNumber(str(row.pair.id), version)
         data = document_data(
             edition,
@@ -227,12 +226,15 @@ class DraftBuilder:
         """Return the reason why РЭМД would reject the file's date. A custom template can write any date."""
         created = parse_timestamp(creation_time(file))
         if created is None:
-            ru = "В дате документа (effectiveTime) нет времени или часового пояса"
-            return (DataProblem("", ru, "the document date (effectiveTime) has no time or time zone"),)
+            return (DataProblem("", *_("the document date (effectiveTime) has no time or time zone")),)
         if obstacle := self.catalog(tx).obstacle(edition.number, created.date()):
-            ru = f"Редакция {edition.number} не подходит для документа с такой датой: {obstacle[0]}"
             return (
-                DataProblem("", ru, f"edition {edition.number} cannot be used for this date: {obstacle[1]}"),
+                DataProblem(
+                    "",
+                    *_("edition {number} cannot be used for this date: {obstacle}").format(
+                        number=edition.number, obstacle=obstacle
+                    ),
+                ),
             )
         return ()
 
@@ -280,22 +282,27 @@ class DraftBuilder:
         return None
 
 
-def _edition_error(number: str, ru: str, en: str) -> Fatal:
+def _edition_error(number: str, message: Message) -> Fatal:
     return Fatal(
         "MM-DOC-EDITION",
-        f"Редакция {number} не годится: {ru}. Выберите другую в gosuslugi.remd.editions",
-        f"edition {number} cannot be used: {en}. Choose another one in gosuslugi.remd.editions",
+        _("edition {number} cannot be used: {reason}. Choose another one in gosuslugi.remd.editions").format(
+            number=number, reason=message
+        ),
     )
 
 
-def _no_document_error(ru: str, en: str) -> Refused:
+def _no_document_error(message: Message) -> Refused:
     code = "MM-DOC-NONE"
-    text = f"Документа из этой записи не будет: {ru}"
-    return Refused(code, text, f"cannot create a document from this record: {en}", said=code, reason=text)
+    message = _("cannot create a document from this record: {reason}").format(reason=message)
+    return Refused(code, message, said=code, reason=message.ru)
 
 
 def missing_data_error(lacks: Sequence[DataProblem]) -> Refused:
     """Return the error that lists a record's validation errors."""
-    ru, en = "; ".join(lack.ru for lack in lacks), "; ".join(lack.en for lack in lacks)
-    code, text = "MM-DOC-FIELD", f"Документ не составить. {ru}"
-    return Refused(code, text, f"cannot create the document. {en}", said=code, reason=ru)
+    code, problems = "MM-DOC-FIELD", join("; ", lacks)
+    return Refused(
+        code,
+        _("cannot create the document. {problems}").format(problems=problems),
+        said=code,
+        reason=problems.ru,
+    )

@@ -14,6 +14,8 @@ import msgspec
 
 from medmost.features.documents.cda.editions import Edition
 from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 KINDS_OF_DOCUMENTS: Final = "1.2.643.5.1.13.13.11.1520"
 """The OID of the dictionary of editions that РЭМД accepts, with their validity periods."""
@@ -36,7 +38,7 @@ class EditionCatalog(msgspec.Struct, frozen=True):
             portal = None
         return cls(kinds, portal)
 
-    def obstacle(self, number: str, day: date) -> tuple[str, str] | None:
+    def obstacle(self, number: str, day: date) -> Message | None:
         """Return the reason (Russian, English) why РЭМД would reject this edition on `day`, or None."""
         if self.kinds is None:
             return None
@@ -44,12 +46,12 @@ class EditionCatalog(msgspec.Struct, frozen=True):
             if self.kinds.sample:  # a sample lists only a few editions
                 return None
             version = self.kinds.version
-            return f"её нет в справочнике {version}", f"it is not in dictionary version {version}"
+            return _("it is not in dictionary version {version}").format(version=version)
         start, end = (_parse_date(self.kinds.value(number, name)) for name in ("START_DATE", "END_DATE"))
         if start is not None and day < start:
-            return f"она действует с {start:%d.%m.%Y}", f"it is valid from {start}"
+            return _("it is valid from {start}").format(start=start)
         if end is not None and end < day:
-            return f"она действовала до {end:%d.%m.%Y}", f"it was valid until {end}"
+            return _("it was valid until {end}").format(end=end)
         return None
 
     def is_shown(self, number: str) -> bool | None:

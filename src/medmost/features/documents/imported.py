@@ -21,6 +21,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import SignedFile
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 DATE_LENGTH = len("20261201")
 
@@ -47,7 +49,7 @@ def check_file(signed: SignedFile, *, gost_only: bool) -> CheckedFile:
     try:
         header = read_header(signed.file)
     except ValueError:
-        raise _invalid_file("это не СЭМД", "it is not a СЭМД file") from None
+        raise _invalid_file(_("it is not a СЭМД file")) from None
     by_doctor = validate_signature(signed.by_doctor, signed.file, header.doctor, gost_only=gost_only)
     by_organization = None
     if signed.by_organization:
@@ -74,7 +76,7 @@ def import_signed_file(
         (item for item in drafts.editions.values() if item.template_id == header.template_id), None
     )
     if edition is None:
-        raise _invalid_file("такой редакции здесь нет", "its edition is not installed")
+        raise _invalid_file(_("its edition is not installed"))
     error = _check_patient(tx, context, drafts, row, header) or _check_date(
         tx, drafts, edition.number, header
     )
@@ -145,8 +147,7 @@ def _check_patient(
     if all(in_file and in_policy for in_file, in_policy in compared):
         return None
     error = _invalid_file(
-        "пациента нельзя сверить: СНИЛС и дата рождения должны быть и в файле, и в полисе",
-        "the patient cannot be verified: both the file and the policy must have a SNILS and a birth date",
+        _("the patient cannot be verified: both the file and the policy must have a SNILS and a birth date")
     )
     if not header.policy_number:
         raise error  # the file may be anybody's, so it is not stored under this patient
@@ -158,15 +159,16 @@ def _check_date(
 ) -> Refused | None:
     created = parse_timestamp(header.created)
     if created is None:
-        return _invalid_file("в его дате нет времени или часового пояса", "its date has no time or time zone")
+        return _invalid_file(_("its date has no time or time zone"))
     if obstacle := drafts.catalog(tx).obstacle(edition, created.date()):
         return _invalid_file(
-            f"редакция {edition} не подходит к его дате: {obstacle[0]}",
-            f"edition {edition} cannot be used for its date: {obstacle[1]}",
+            _("edition {edition} cannot be used for its date: {obstacle}").format(
+                edition=edition, obstacle=obstacle
+            )
         )
     return None
 
 
-def _invalid_file(ru: str, en: str) -> Refused:
-    text = f"Документ из ЕМИАС не годится: {ru}"
-    return Refused("MM-DOC-FILE", text, f"invalid document from EMIAS: {en}", said="MM-DOC-FILE", reason=text)
+def _invalid_file(message: Message) -> Refused:
+    message = _("invalid document from EMIAS: {reason}").format(reason=message)
+    return Refused("MM-DOC-FILE", message, said="MM-DOC-FILE", reason=message.ru)

@@ -40,6 +40,7 @@ from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import identifying_fields
+from medmost.translation import gettext as _
 
 MOST = 1000
 MAX_DOCTORS = 300
@@ -52,11 +53,10 @@ async def list_documents(app: App, request: ListDocuments) -> DocumentList:
     """Return the documents in a state. Raise Fatal MM-DOC-STATE if the state is unknown."""
     if request.state not in set(DocumentState):
         allowed = ", ".join(DocumentState)
-        ru, en = (
-            f"Нет такого состояния: {request.state}; есть {allowed}",
-            f"unknown state {request.state}; valid states: {allowed}",
+        raise Fatal(
+            "MM-DOC-STATE",
+            _("unknown state {state}; valid states: {allowed}").format(state=request.state, allowed=allowed),
         )
-        raise Fatal("MM-DOC-STATE", ru, en)
     state, cipher = DocumentState(request.state), app.context.cipher
     kind = resolve_kinds(app, request.kind)[0] if request.kind else ""
 
@@ -151,7 +151,7 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
         ids = pairs.ids_by_keys(tx, kind.name, [index]).get(index, [])
         open_rows = [row for row in pairs.by_ids(tx, app.context.cipher, ids).values() if not row.pair.closed]
         if not open_rows:
-            raise Fatal("MM-CLI-NOPAIR", "Такой записи нет среди пар", "there is no pair with this key")
+            raise Fatal("MM-CLI-NOPAIR", _("there is no pair with this key"))
         draft = app.drafts.make(tx, open_rows[0], max(1, open_rows[0].pair.gosuslugi.version + 1))
         return DocumentFile(
             id=None,
@@ -191,8 +191,9 @@ def _load_if_consented(tx: Transaction, app: App, id_: int, signer: str | None) 
     if not is_authorized(tx, app.context, document):
         raise Fatal(
             "MM-DOC-CONSENT",
-            f"Согласие отозвано или идёт проверка: файл документа {id_} хранится, но никому не выдаётся",
-            f"consent is withdrawn or under review, so the file of document {id_} is retained but withheld",
+            _(
+                "consent is withdrawn or under review, so the file of document {id} is retained but withheld"
+            ).format(id=id_),
         )
     return document
 
@@ -202,7 +203,7 @@ def _to_field_lack(lack: DataProblem) -> FieldLack:
 
 
 def _not_found(id_: int) -> Fatal:
-    return Fatal("MM-DOC-GONE", f"Документа {id_} нет", f"document {id_} does not exist")
+    return Fatal("MM-DOC-GONE", _("document {id} does not exist").format(id=id_))
 
 
 async def sign_document(app: App, request: SignDocument) -> Signed:
@@ -222,9 +223,9 @@ async def sign_document(app: App, request: SignDocument) -> Signed:
     app.wakeup.ring("deliver.gosuslugi")
     if signed is None:
         raise invalid_signature(
-            "сертификат выдан позже даты документа. Документ составляется заново "
-            "с сегодняшней датой: подпишите новый файл",
-            "the certificate was issued after the document's date. The document is being generated again "
-            "with today's date; sign the new file",
+            _(
+                "the certificate was issued after the document's date. "
+                "The document is being generated again with today's date; sign the new file"
+            )
         )
     return Signed(signed=request.id)

@@ -20,6 +20,8 @@ from asn1crypto import cms, pem
 
 from medmost.domain.errors import Refused
 from medmost.systems.signing import gost
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 SNILS: Final = "1.2.643.100.3"
 """The OID of the certificate attribute that contains a person's СНИЛС."""
@@ -47,8 +49,9 @@ class Signature(msgspec.Struct, frozen=True):
             <= self.valid_until.timestamp()
         ):
             raise invalid_signature(
-                f"сертификат действует с {self.valid_from:%d.%m.%Y} по {self.valid_until:%d.%m.%Y}",
-                f"the certificate is valid from {self.valid_from:%Y-%m-%d} to {self.valid_until:%Y-%m-%d}",
+                _("the certificate is valid from {valid_from:%Y-%m-%d} to {valid_until:%Y-%m-%d}").format(
+                    valid_from=self.valid_from, valid_until=self.valid_until
+                )
             )
 
     def is_newer_than(self, created: datetime) -> bool:
@@ -69,7 +72,7 @@ def validate_signature(data: bytes, file: bytes, snils: str | None, *, gost_only
     try:
         return _check(data, file, snils, gost_only=gost_only)
     except (ValueError, TypeError, KeyError):  # ASN.1 is parsed lazily, so any access can fail
-        raise invalid_signature("файл подписи повреждён", "the signature file is damaged") from None
+        raise invalid_signature(_("the signature file is damaged")) from None
 
 
 def _check(data: bytes, file: bytes, snils: str | None, *, gost_only: bool) -> Signature:
@@ -82,24 +85,14 @@ def _check(data: bytes, file: bytes, snils: str | None, *, gost_only: bool) -> S
     except (ValueError, TypeError, KeyError):
         signed = None
     if signed is None:
-        raise invalid_signature(
-            "это не подпись (нужен CMS, .sig или .p7s)",
-            "the file is not a signature (expected CMS, .sig or .p7s)",
-        )
+        raise invalid_signature(_("the file is not a signature (expected CMS, .sig or .p7s)"))
     if signed["encap_content_info"]["content"].native is not None:
-        raise invalid_signature(
-            "файл лежит внутри подписи: нужна отсоединённая",
-            "it embeds the file; a detached signature is required",
-        )
+        raise invalid_signature(_("it embeds the file; a detached signature is required"))
     if len(signers) != 1:
-        raise invalid_signature(
-            f"подписавших {len(signers)}, а нужен один", f"expected one signer, found {len(signers)}"
-        )
+        raise invalid_signature(_("expected one signer, found {count}").format(count=len(signers)))
     certificate = next((item for item in certificates if _belongs_to_signer(item, signers[0])), None)
     if certificate is None:
-        raise invalid_signature(
-            "в ней нет сертификата подписавшего", "it does not include the signer's certificate"
-        )
+        raise invalid_signature(_("it does not include the signer's certificate"))
     if snils is not None:
         _check_doctor(certificate, snils)
     _check_digest(signers[0], file, gost_only=gost_only)
@@ -131,38 +124,28 @@ def _check_doctor(certificate: Any, snils: str) -> None:
     certificate_snils = re.sub(r"\D", "", str(subject.get(SNILS) or ""))
     if not certificate_snils:
         raise invalid_signature(
-            "в сертификате нет СНИЛС: нужна личная подпись врача",
-            "the certificate has no SNILS; the doctor's personal certificate is required",
+            _("the certificate has no SNILS; the doctor's personal certificate is required")
         )
     if certificate_snils != re.sub(r"\D", "", snils):
-        raise invalid_signature(
-            "подписал не тот врач, который указан в документе",
-            "the signer is not the doctor named in the document",
-        )
+        raise invalid_signature(_("the signer is not the doctor named in the document"))
 
 
 def _check_digest(signer: Any, file: bytes, *, gost_only: bool) -> None:
     algorithm = signer["digest_algorithm"]["algorithm"].dotted
     if algorithm not in DIGESTS:
-        raise invalid_signature(f"неизвестный хэш {algorithm}", f"unknown digest {algorithm}")
+        raise invalid_signature(_("unknown digest {algorithm}").format(algorithm=algorithm))
     if gost_only and algorithm == _SHA256:
-        raise invalid_signature(
-            "нужна подпись по ГОСТ Р 34.10-2012", "a GOST R 34.10-2012 signature is required"
-        )
+        raise invalid_signature(_("a GOST R 34.10-2012 signature is required"))
     attributes = {
         attribute["type"].native: attribute["values"].native for attribute in signer["signed_attrs"] or ()
     }
     if attributes.get("message_digest") != [DIGESTS[algorithm](file)]:
-        raise invalid_signature(
-            "она не от этого файла: скачайте его заново и подпишите",
-            "it does not match this file; download the file again and sign it",
-        )
+        raise invalid_signature(_("it does not match this file; download the file again and sign it"))
 
 
-def invalid_signature(ru: str, en: str) -> Refused:
+def invalid_signature(message: Message) -> Refused:
     return Refused(
         "MM-DOC-SIGNATURE",
-        f"Подпись не принята: {ru}",
-        f"signature rejected: {en}",
-        reason=ru,
+        _("signature rejected: {reason}").format(reason=message),
+        reason=message.ru,
     )

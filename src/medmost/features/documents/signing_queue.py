@@ -34,6 +34,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import Write
+from medmost.translation import gettext as _
 
 UNSENT: Final = (DocumentState.UNSIGNED, DocumentState.SIGNED)
 MISSING_DATA_CODE: Final = "MM-DOC-FIELD"
@@ -44,7 +45,7 @@ def row_of(tx: Transaction, context: Context, write: Write) -> PairRow:
     parsed = context.cipher.marked(write.key.rpartition("-")[0])
     rows = pairs.by_ids(tx, context.cipher, [parsed[0]] if parsed else [])
     if parsed is None or parsed[0] not in rows:
-        raise Fatal("MM-DOC-PAIR", "Запись для документа не найдена", "the document's record was not found")
+        raise Fatal("MM-DOC-PAIR", _("the document's record was not found"))
     return rows[parsed[0]]
 
 
@@ -213,10 +214,10 @@ def _store_signature(
 def document_changed_error(id_: int) -> Fatal:
     return Fatal(
         "MM-DOC-CHANGED",
-        f"Документа {id_} в очереди на подпись больше нет: он подписан или его запись изменилась; "
-        "посмотрите medmost documents list",
-        f"document {id_} is no longer waiting for a signature: it is signed, or its record has changed; "
-        "see medmost documents list",
+        _(
+            "document {id} is no longer waiting for a signature: it is signed, or its record has changed; "
+            "see medmost documents list"
+        ).format(id=id_),
     )
 
 

@@ -15,8 +15,10 @@ from medmost.domain.states import DocumentState
 from medmost.features.common.views import assignments_of, kinds_of, record_names
 from medmost.features.documents.drafts import EDITIONS
 from medmost.features.documents.schemas import ListDocuments, ShowDocument, SignDocument
+from medmost.features.documents.signatures import invalid_signature
 from medmost.features.pairs.schemas import FindPairs, ListClinics
 from medmost.i18n.labels import Choices, Label
+from medmost.translation import gettext as _
 from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters
 from medmost.web.guards import WebRequest
 from medmost.web.params import LIST_PAGE_SIZE, Id, Ports
@@ -48,8 +50,7 @@ async def read_signature(upload: object) -> bytes:
     """Return the contents of an uploaded signature. Raise Refused if it is missing, empty or too large."""
     signature = await upload.read(MAX_SIGNATURE_BYTES + 1) if isinstance(upload, UploadFile) else b""
     if not 0 < len(signature) <= MAX_SIGNATURE_BYTES:
-        ru, en = "выберите файл подписи (.sig, .p7s)", "select a signature file (.sig, .p7s)"
-        raise Refused("MM-DOC-SIGNATURE", f"Подпись не принята: {ru}", en, reason=ru)
+        raise invalid_signature(_("select a signature file (.sig, .p7s)"))
     return signature
 
 

@@ -10,6 +10,7 @@ from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_
 from medmost.operations.base import LocalizedText
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.translation import gettext as _
 
 
 def document_kinds(context: Context) -> list[str]:
@@ -25,26 +26,27 @@ def visibility_warnings(tx: Transaction, drafts: DraftBuilder, kinds: Iterable[s
             shown = catalog.is_shown(edition.number)
             if shown:
                 continue
-            ru, en = (
-                f"{edition.name.ru}, редакция {edition.number}",
-                f"{edition.name.en}, edition {edition.number}",
-            )
+            warning = _("{edition}, edition {number}").format(edition=edition.name, number=edition.number)
             if shown is None:
                 oids = f"{KINDS_OF_DOCUMENTS}, {SHOWN_ON_PORTAL}"
-                ru += f": неизвестно, видны ли эти документы гражданам. Загрузите справочники {oids}"
-                en += f": it is unknown whether citizens can see these documents. Load dictionaries {oids}"
+                warning = _(
+                    "{reason}: it is unknown whether citizens can see these documents. "
+                    "Load dictionaries {oids}"
+                ).format(reason=warning, oids=oids)
             else:
-                ru += ": по загруженным справочникам эти документы не видны гражданам в «Моём здоровье»"
-                en += ": the loaded dictionaries say that the portal hides these documents from citizens"
+                warning = _(
+                    "{reason}: the loaded dictionaries say that the portal hides these documents from "
+                    "citizens"
+                ).format(reason=warning)
             alternatives = ", ".join(
                 number
                 for number, other in drafts.editions.items()
                 if (other.kind, other.when) == (edition.kind, edition.when) and catalog.is_shown(number)
             )
             if alternatives:
-                ru += f". Видна редакция {alternatives}: загрузите её справочники "
-                ru += "и укажите её в gosuslugi.remd.editions"
-                en += f". Edition {alternatives} is shown: load its dictionaries "
-                en += "and select it in gosuslugi.remd.editions"
-            warnings.append({"ru": ru, "en": en})
+                warning = _(
+                    "{reason}. Edition {alternatives} is shown: load its dictionaries and select it in "
+                    "gosuslugi.remd.editions"
+                ).format(reason=warning, alternatives=alternatives)
+            warnings.append(warning.as_dict())
     return warnings

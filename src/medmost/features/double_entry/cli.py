@@ -21,6 +21,8 @@ from medmost.terminal.execute import act, ask
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.translation import gettext as _
+from medmost.translation import pgettext
 
 app = typer.Typer()
 
@@ -151,7 +153,7 @@ def _print_entry(entry: dict[str, Any]) -> None:
 
     _print_summary(entry)
     if "entered" in entry:
-        rows = table(translate("Field"), "medmost", localized("сотрудник", "staff"))
+        rows = table(translate("Field"), "medmost", localized(_("staff")))
         for name in entry["fields"]:
             values = (
                 format_value((entry[source] or {}).get(name), entry["codes"].get(name, {}), lang()) or "–"
@@ -164,8 +166,8 @@ def _print_entry(entry: dict[str, Any]) -> None:
 
 
 def _print_needed(needed: dict[str, str]) -> None:
-    twice = localized("вводите в обеих системах", "enter in both systems")
-    once = localized("двойной ввод не нужен", "no double entry needed")
+    twice = localized(_("enter in both systems"))
+    once = localized(_("no double entry needed"))
     for kind, entry in needed.items():
         out.print(f"{display_name(kind)}: {twice if entry == 'twice' else once}")
 
@@ -179,7 +181,7 @@ def _print_entries(page: dict[str, Any]) -> None:
             + ", ".join(f"{_verdict_label(verdict)} {count}" for verdict, count in counts.items())
         )
     if not page["counts"]:
-        print_localized("Сравнивать пока нечего", "Nothing to compare yet")
+        print_localized(_("Nothing to compare yet"))
 
 
 def _print_corrections(corrections: dict[str, Any]) -> None:
@@ -188,19 +190,19 @@ def _print_corrections(corrections: dict[str, Any]) -> None:
             f"{row['id']}  {display_name(row['correct_at'])}  "
             f"{display_name(row['kind'])} {row['key']}  {_field_titles(row)}"
         )
-    print_localized(f"Исправить: {len(corrections['rows'])}", f"To correct: {len(corrections['rows'])}")
+    print_localized(_("To correct: {count}").format(count=len(corrections["rows"])))
 
 
 def _print_statistics(rows: list[dict[str, Any]]) -> None:
     """Print the error rates of medmost and of users. Undecided comparisons count as medmost errors."""
     if not rows:
-        print_localized("Сравнивать пока нечего", "Nothing to compare yet")
+        print_localized(_("Nothing to compare yet"))
         return
     statistics = table()
     group_columns = list(rows[0])[: list(rows[0]).index("compared")]
     for column in group_columns:
         statistics.add_column(COLUMN_LABELS[lang()].get(column, column), overflow="fold")
-    for column in (localized("сравнений", "compared"), "medmost", localized("сотрудники", "staff")):
+    for column in (localized(_("compared")), "medmost", localized(pgettext("double entry", "staff"))):
         statistics.add_column(column, justify="right", no_wrap=True)
     for row in rows:
         medmost_errors, user_errors = row["medmost"] + row["undecided"], row["gosuslugi"] + row["emias"]

@@ -14,11 +14,17 @@ from medmost.domain.values.moscow_time import moscow_time
 from medmost.features.double_entry.schemas import Correction
 from medmost.files.access import write_new
 from medmost.files.reports import Sheet, workbook
+from medmost.translation import gettext as _
 
-_HEADERS: Final = {
-    "ru": ("Сравнение", "Тип данных", "Запись", "Где исправить", "Что исправить", "Организация", "Введено"),
-    "en": ("Comparison", "Data type", "Record", "Correct at", "What to correct", "Organization", "Entered"),
-}
+_HEADERS: Final = (
+    _("Comparison"),
+    _("Data type"),
+    _("Record"),
+    _("Correct at"),
+    _("What to correct"),
+    _("Organization"),
+    _("Entered"),
+)
 
 
 def check_sheet(target: Path) -> Path:
@@ -26,8 +32,9 @@ def check_sheet(target: Path) -> Path:
     if target.suffix != ".xlsx" or not target.parent.is_dir():
         raise Fatal(
             "MM-ENTRY-FILE",
-            f"Список пишется в файл .xlsx в существующей папке, не в {target.name}",
-            f"cannot write {target.name}: specify an .xlsx file in an existing directory",
+            _("cannot write {target}: specify an .xlsx file in an existing directory").format(
+                target=target.name
+            ),
         )
     return target
 
@@ -35,12 +42,13 @@ def check_sheet(target: Path) -> Path:
 def write_sheet(target: Path, rows: list[Correction], lang: Literal["ru", "en"]) -> None:
     """Write the workbook, replacing any existing file. Only its owner can read it at any time."""
     target.unlink(missing_ok=True)
-    write_new(target, workbook({"medmost": Sheet(_HEADERS[lang], [_cells(row, lang) for row in rows])}))
+    headers = tuple(header.text(lang) for header in _HEADERS)
+    write_new(target, workbook({"medmost": Sheet(headers, [_cells(row, lang) for row in rows])}))
 
 
 def _cells(row: Correction, lang: Literal["ru", "en"]) -> tuple[str, ...]:
     field_titles = ", ".join(row.titles.get(name, {}).get(lang, name) for name in row.fields)
-    system_name = SYSTEM_NAMES[row.correct_at][lang == "en"]
+    system_name = SYSTEM_NAMES[row.correct_at].text(lang)
     return (
         str(row.id),
         row.kind,

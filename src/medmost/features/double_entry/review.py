@@ -19,12 +19,14 @@ from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.expected_write import compare_entry
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
+from medmost.translation import gettext as _
+from medmost.translation import pgettext
 
 VERDICTS: Final = {
-    "medmost": ("ошибся medmost", "medmost is wrong"),
-    "gosuslugi": ("неверно введено на Госуслугах", "entered incorrectly in Gosuslugi"),
-    "emias": ("неверно введено в ЕМИАС", "entered incorrectly in EMIAS"),
-    "both-fine": ("допустимо и так, и так", "both are acceptable"),
+    "medmost": _("medmost is wrong"),
+    "gosuslugi": _("entered incorrectly in Gosuslugi"),
+    "emias": _("entered incorrectly in EMIAS"),
+    "both-fine": _("both are acceptable"),
 }
 """The four verdicts that a clerk can give, with their Russian and English labels."""
 RIGHT: Final = "right"
@@ -59,16 +61,10 @@ def record_verdict(
     reviewable = (*VERDICTS, *OPEN_VERDICTS)
     hidden = comparison is not None and organization not in ("", comparison.organization)
     if comparison is None or hidden or not (comparison.verdict in reviewable or _is_shadow(comparison)):
-        raise Fatal(
-            "MM-ENTRY-NONE",
-            f"Сравнения {id_} среди расхождений нет",
-            f"comparison {id_} is not among the differences",
-        )
+        raise Fatal("MM-ENTRY-NONE", _("comparison {id} is not among the differences").format(id=id_))
     if verdict not in valid_verdicts:
         allowed = ", ".join(valid_verdicts)
-        raise Fatal(
-            "MM-ENTRY-VERDICT", f"Такого ответа нет; есть: {allowed}", f"invalid verdict; allowed: {allowed}"
-        )
+        raise Fatal("MM-ENTRY-VERDICT", _("invalid verdict; allowed: {allowed}").format(allowed=allowed))
     now = context.clock.now()
     updated = replace(
         comparison,
@@ -97,12 +93,9 @@ def entry_details(
     tx: Transaction, context: Context, comparison: Comparison, *, values: bool = False
 ) -> Entry:
     """Return a comparison with its available verdicts. If `values` is true, include personal data."""
-    verdicts = {
-        name: {"ru": apply_system_titles(ru), "en": apply_system_titles(en)}
-        for name, (ru, en) in VERDICTS.items()
-    }
+    verdicts = {name: message.map(apply_system_titles).as_dict() for name, message in VERDICTS.items()}
     if _is_shadow(comparison):
-        verdicts = {RIGHT: {"ru": "верно", "en": "right"}, **verdicts}
+        verdicts = {RIGHT: _("right").as_dict(), **verdicts}
     entry = Entry(**_common_fields(tx, context, comparison), answers=verdicts, codes={})
     if values:
         stored = comparisons.values_of(tx, context.cipher, comparison)
@@ -145,7 +138,7 @@ def titles(context: Context, kind: str, names: tuple[str, ...]) -> dict[str, dic
     )
     field_titles = {name: {"ru": rules[name].ru, "en": rules[name].en} for name in names if name in rules}
     return field_titles | (
-        {RECORD: {"ru": "запись целиком", "en": "the whole record"}} if RECORD in names else {}
+        {RECORD: pgettext("double entry", "the whole record").as_dict()} if RECORD in names else {}
     )
 
 

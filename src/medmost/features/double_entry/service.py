@@ -30,6 +30,7 @@ from medmost.features.double_entry.schemas import (
 from medmost.features.double_entry.scope import needed
 from medmost.store.controls import comparisons
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 GROUPING_KEYS = ("kind", "day", "operation", "organization", "field")
 
@@ -59,9 +60,7 @@ async def show_entry(app: App, request: ShowEntry) -> Entry:
     def read(tx: Transaction) -> Entry:
         comparison = comparisons.by_id(tx, request.id)
         if comparison is None or (request.organization or "") not in ("", comparison.organization):
-            raise Fatal(
-                "MM-ENTRY-NONE", f"Сравнения {request.id} нет", f"comparison {request.id} does not exist"
-            )
+            raise Fatal("MM-ENTRY-NONE", _("comparison {id} does not exist").format(id=request.id))
         kind, entry = (
             comparison.kind,
             review.entry_details(tx, app.context, comparison, values=request.values),
@@ -119,9 +118,7 @@ async def show_needed(app: App, request: ShowNeeded) -> dict[str, str]:
     """
     number = parse.policy_number(request.policy_number)
     if number is None:
-        raise Fatal(
-            "MM-ENTRY-NUMBER", "Номер полиса — 16 цифр или 9", "a policy number must have 16 or 9 digits"
-        )
+        raise Fatal("MM-ENTRY-NUMBER", _("a policy number must have 16 or 9 digits"))
     return await app.database.read(lambda tx: needed(tx, app.context, number))
 
 
@@ -137,7 +134,7 @@ async def count_entries(app: App, request: CountEntries) -> list[EntryCounts]:
     )
     if not by:
         allowed = ", ".join(GROUPING_KEYS)
-        raise Fatal("MM-ENTRY-BY", f"Считать можно по: {allowed}", f"statistics can be grouped by: {allowed}")
+        raise Fatal("MM-ENTRY-BY", _("statistics can be grouped by: {allowed}").format(allowed=allowed))
     now = datetime.fromtimestamp(app.context.clock.now(), MOSCOW)
     since = f"{now - timedelta(days=request.days - 1):%Y-%m-%d}" if request.days else ""
     rows = await app.database.read(lambda tx: comparisons.sum_counters(tx, kinds, by, since=since))

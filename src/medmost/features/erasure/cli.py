@@ -11,6 +11,7 @@ from medmost.features.erasure.schemas import ErasePerson
 from medmost.terminal.execute import ask
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import print_localized
+from medmost.translation import gettext as _
 
 
 def erase(
@@ -29,13 +30,13 @@ def erase(
 
 
 def show(erased: dict[str, Any]) -> None:
-    print_localized(f"Данные уничтожены, акт: {erased['act']}", f"Data erased. Certificate: {erased['act']}")
+    print_localized(_("Data erased. Certificate: {act}").format(act=erased["act"]))
     day, before = erased["clear_from"], erased["destroy_copies_before"]
-    print_localized(
-        f"С {day} этих данных не будет ни в одной резервной копии",
-        f"From {day}, no backup will contain the data",
-    )
+    print_localized(_("From {day}, no backup will contain the data").format(day=day))
     if before:
-        ru = f"Исключение — копии, созданные до {before}: уничтожьте их или их ключ шифрования"
-        en = f"Backups made before {before} are an exception: destroy them or their encryption key"
-        print_localized(ru, en, style="bold")
+        print_localized(
+            _("Backups made before {before} are an exception: destroy them or their encryption key").format(
+                before=before
+            ),
+            style="bold",
+        )

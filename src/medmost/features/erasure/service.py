@@ -29,6 +29,7 @@ from medmost.store.history import journal
 from medmost.store.records import links, pairs
 from medmost.store.recovery_files import Erasure
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 _ACT_ID: Final = re.compile(r"[\w-]{1,100}", re.ASCII)
 COPIES_DAYS: Final = 30
@@ -57,9 +58,9 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
             make_directory(file.parent, 0o700)
         _write(file, write_act(act), os.O_EXCL)
     except OSError as error:
-        ru, en = reason(file, error)
+        message = reason(file, error)
         raise Fatal(
-            "MM-ERASE-ACT", f"Акт не записан: {ru}", f"the certificate could not be written: {en}"
+            "MM-ERASE-ACT", _("the certificate could not be written: {reason}").format(reason=message)
         ) from error
     try:
         entry, erased = await app.database.write(lambda tx: _erase(tx, app, act, actor))
@@ -87,17 +88,15 @@ async def show_erasure_act(app: App, request: ShowErasureAct) -> str:
         Fatal: MM-ERASE-ACT if the ID is invalid or the file cannot be read.
     """
     if not _ACT_ID.fullmatch(request.id):
-        raise NotFound("MM-ERASE-ACT", "Такого акта нет", "certificate not found")
+        raise NotFound("MM-ERASE-ACT", _("certificate not found"))
     file = _kept_act(app, request.id)
     try:
         return file.read_text(encoding="utf-8")
     except FileNotFoundError:
-        raise NotFound("MM-ERASE-ACT", "Такого акта нет", "certificate not found") from None
+        raise NotFound("MM-ERASE-ACT", _("certificate not found")) from None
     except OSError as error:  # the response must not contain a path on the server
         raise Fatal(
-            "MM-ERASE-ACT",
-            f"Не удалось прочитать акт: {error.strerror}",
-            f"the certificate cannot be read: {error.strerror}",
+            "MM-ERASE-ACT", _("the certificate cannot be read: {reason}").format(reason=error.strerror)
         ) from error
 
 
@@ -111,11 +110,7 @@ def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
     people = numbers_of_patient(tx, app.context, number)
     known, consents = erasure.pairs_of(tx, people), links.all_for_patients(tx, cipher, people)
     if not known and not consents:
-        ru, en = (
-            "Пациента с таким номером полиса в базе нет",
-            "no patient with this policy number was found",
-        )
-        raise Fatal("MM-ERASE-NOBODY", ru, en)
+        raise Fatal("MM-ERASE-NOBODY", _("no patient with this policy number was found"))
     history = sorted({entry for pair in known for entry in journal.pair_history(tx, pair, STORY)}, key=_at)
     since = erasure.since(tx)
     return ErasureAct(

@@ -31,6 +31,7 @@ from medmost.features.pairs.service import list_pairs
 from medmost.features.users.schemas import ListUsers
 from medmost.features.users.service import list_users
 from medmost.operations.base import Request
+from medmost.translation import gettext as _
 
 MOST: Final = 100_000
 PART: Final = 1000
@@ -76,7 +77,7 @@ async def export(app: App, request: Export) -> Exported:
     what = request.what
     if what not in LISTS:
         names = ", ".join(LISTS)
-        raise Fatal("MM-CLI-EXPORT", f"Выгружаются: {names}", f"available exports: {names}")
+        raise Fatal("MM-CLI-EXPORT", _("available exports: {names}").format(names=names))
     columns = LISTS[what][2]
     filters = {
         name: value
@@ -102,7 +103,7 @@ async def _whole(app: App, what: str, filters: dict[str, Any]) -> list[dict[str,
 
     A list without a cursor is fetched in a single request.
     """
-    request, function, _ = LISTS[what]
+    request, function, __ = LISTS[what]
     query = {
         name: value
         for name, value in (filters | {"limit": PART}).items()

@@ -15,6 +15,7 @@ from medmost.auth.roles import Right
 from medmost.features.exports.schemas import Export
 from medmost.files.reports import Sheet, workbook
 from medmost.operations.base import Short
+from medmost.translation import gettext as _
 from medmost.web.csv_export import CSV, XLSX, as_csv, as_sheet_csv
 from medmost.web.filters import to_operation_fields
 from medmost.web.guards import WebRequest, page_language
@@ -105,11 +106,8 @@ async def file_of(
     if wish.format == "csv" and for_programs:
         return Response(as_csv(columns, rows), media_type=CSV, headers=headers)
     if exported.more:
-        ru, en = (
-            "Это не весь список: выгружаются первые",
-            "This is not the whole list: an export holds the first",
-        )
-        rows = [*rows, [f"{ru if russian else en} {len(rows)}"]]
+        message = _("This is not the whole list: an export holds the first")
+        rows = [*rows, [f"{(message.ru if russian else message.en)} {len(rows)}"]]
     if wish.format == "xlsx":
         book = workbook({what: Sheet(columns, rows)}, wrap=False)
         return Response(book, media_type=XLSX, headers=headers)

@@ -27,6 +27,8 @@ from medmost.systems.soap.envelope import (
     read_message,
     text_of,
 )
+from medmost.translation import Bilingual, english_only, verbatim
+from medmost.translation import gettext as _
 
 ACTION: Final = "http://ffoms.ru/services/tfoms/"
 
@@ -100,7 +102,7 @@ class FerzlClient:
         if message.name == "Fault":
             raise _rejection("Fault", message.text("faultstring"))
         if message.text("externalRequestId") != request_id:
-            raise _invalid_response("ответ на другой запрос", "the response is for a different request")
+            raise _invalid_response(_("the response is for a different request"))
         return read_person(message, self._statuses)
 
     async def _send(self, body: bytes, action: str) -> Message:
@@ -113,24 +115,21 @@ class FerzlClient:
         try:
             response = await self._transport(request)
         except NoResponse as error:
-            ru, en = "не отвечает", f"no response ({error})"
-            if error.obstacle is not None:
-                ru, en = error.obstacle.ru, error.obstacle.en
-            raise Transient("MM-FERZL-DOWN", f"ФЕРЗЛ: {ru}", f"ФЕРЗЛ: {en}", arrived=error.arrived) from None
+            reason = error.obstacle or _("no response{detail}").format(detail=english_only(f" ({error})"))
+            raise Transient(
+                "MM-FERZL-DOWN", verbatim("ФЕРЗЛ: {reason}").format(reason=reason), arrived=error.arrived
+            ) from None
         if response.status in (401, 403):
             raise Fatal(
                 "MM-FERZL-TOKEN",
-                f"ФЕРЗЛ: токен не принят (код {response.status})",
-                f"ФЕРЗЛ rejected the token (status {response.status})",
+                _("ФЕРЗЛ rejected the token (status {status})").format(status=response.status),
             )
         try:
             return read_message(response.body, response.headers)
         except InvalidEnvelope:
-            ru, en = (
-                f"ответ не SOAP (код {response.status})",
-                f"the response is not SOAP (status {response.status})",
-            )
-            raise _invalid_response(ru, en) from None
+            raise _invalid_response(
+                _("the response is not SOAP (status {status})").format(status=response.status)
+            ) from None
 
 
 def read_person(message: Message, statuses: Statuses) -> RegisteredPerson | DeferredResponse:
@@ -168,15 +167,14 @@ def read_person(message: Message, statuses: Statuses) -> RegisteredPerson | Defe
 def _rejection(code: str, detail: str) -> Refused:
     return Refused(
         "MM-FERZL-REFUSED",
-        f"ФЕРЗЛ отказал ({code})",
-        f"ФЕРЗЛ rejected the request ({code})",
+        _("ФЕРЗЛ rejected the request ({code})").format(code=code),
         said=code,
         reason=detail,
     )
 
 
-def _invalid_response(ru: str, en: str) -> Transient:
-    return Transient("MM-FERZL-ANSWER", f"ФЕРЗЛ: {ru}", f"ФЕРЗЛ: {en}")
+def _invalid_response(message: Bilingual) -> Transient:
+    return Transient("MM-FERZL-ANSWER", verbatim("ФЕРЗЛ: {reason}").format(reason=message))
 
 
 def create_ferzl_client(config: Config) -> FerzlClient | None:

@@ -9,6 +9,8 @@ import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.systems.code_tables import read_codes
+from medmost.translation import gettext as _
+from medmost.translation import verbatim
 
 _ERROR_CODE: Final = "MM-FERZL-TABLE"
 
@@ -38,8 +40,11 @@ def _load(name: str, override_dir: Path | None) -> dict[str, bool]:
     table = {}
     for status, (valid,) in read_codes(name, ("status", "valid"), override_dir, _ERROR_CODE).items():
         if valid.lower() not in ("yes", "no"):
-            ru, en = "в столбце valid нужно yes или no", "the valid column must be yes or no"
-            raise Fatal(_ERROR_CODE, f"{name}, {status}: {ru}", f"{name}, {status}: {en}")
+            message = _("the valid column must be yes or no")
+            raise Fatal(
+                _ERROR_CODE,
+                verbatim("{name}, {status}: {reason}").format(name=name, status=status, reason=message),
+            )
         table[_key(status)] = valid.lower() == "yes"
     return table
 

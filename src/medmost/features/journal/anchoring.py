@@ -30,6 +30,8 @@ from medmost.features.journal.rfc3161 import StampUnavailable, request_timestamp
 from medmost.features.notifications.state import Event
 from medmost.store.history.journal_chain import ConfirmedHead
 from medmost.store.transaction import Transaction
+from medmost.translation import EMPTY, Message
+from medmost.translation import gettext as _
 
 log = structlog.get_logger()
 T = TypeVar("T")
@@ -44,9 +46,7 @@ def journal_key(config: Config) -> SigningKey:
     reference = config.references.get("journal.key")
     if reference is None:
         raise Fatal(
-            "MM-JOURNAL-UNSIGNED",
-            "Контрольные точки журнала подписывать нечем: задайте journal.key",
-            "no key is configured for signing journal checkpoints: set journal.key",
+            "MM-JOURNAL-UNSIGNED", _("no key is configured for signing journal checkpoints: set journal.key")
         )
     return signing_key(config.folder, os.environ, reference, config.journal.key)
 
@@ -76,7 +76,7 @@ class Anchoring:
         app, failed = self._app, False
         leader = app.engine.leaders.leader_for("journal")
         while "journal.key" in app.config.references and not stop.is_set():
-            last_created_at, _ = await app.database.read(checkpoints.last_times)
+            last_created_at, __ = await app.database.read(checkpoints.last_times)
             due = not 0 <= app.context.clock.now() - last_created_at < self._settings.every
             if (due or failed) and await leader.leads():
                 error = await self._run_cycle(sign=due)
@@ -170,8 +170,11 @@ class Anchoring:
         try:
             return await asyncio.wait_for(future, FILE_TIMEOUT_SECONDS)
         except TimeoutError as error:
-            ru = f"{path} не отвечает {FILE_TIMEOUT_SECONDS:.0f} с"
-            raise unavailable(ru, f"{path} did not respond within {FILE_TIMEOUT_SECONDS:.0f} s") from error
+            raise unavailable(
+                _("{path} did not respond within {file_timeout_seconds:.0f} s").format(
+                    path=path, file_timeout_seconds=FILE_TIMEOUT_SECONDS
+                )
+            ) from error
 
 
 async def check_anchoring(app: App) -> list[CheckFinding]:
@@ -186,44 +189,36 @@ async def check_anchoring(app: App) -> list[CheckFinding]:
         if new.no_stamp is not None:
             raise new.no_stamp
     except MedmostError as error:
-        todo = (f"устраните причину ({error.code})", f"fix the cause ({error.code})")
-        return [_finding("problem", (error.ru, error.en), todo)]
+        todo = _("fix the cause ({code})").format(code=error.code)
+        return [_finding("problem", Message.of(error), todo)]
     if not (settings.file or settings.stamps):
         return [_finding("warning", *LOCAL_ONLY_WARNING)]
     destinations = ", ".join(destination for destination in (settings.file, settings.stamps) if destination)
-    message = (
-        f"контрольная точка журнала вышла наружу: {destinations}",
-        f"the journal checkpoint was sent to: {destinations}",
-    )
-    return [_finding("ok", message)]
+    return [
+        _finding(
+            "ok", _("the journal checkpoint was sent to: {destinations}").format(destinations=destinations)
+        )
+    ]
 
 
 NO_KEY_WARNING: Final = (
-    (
-        "целость журнала подтверждает только эта машина",
-        "the journal's integrity can only be verified on this machine",
-    ),
-    ("задайте journal.key и journal.file", "set journal.key and journal.file"),
+    _("the journal's integrity can only be verified on this machine"),
+    _("set journal.key and journal.file"),
 )
 LOCAL_ONLY_WARNING: Final = (
-    ("контрольные точки журнала остаются на этой машине", "the journal's checkpoints stay on this machine"),
-    (
-        "задайте journal.file на другой машине или службу меток времени, journal.stamps",
-        "set journal.file to a file on another machine, or journal.stamps to a timestamp service",
-    ),
+    _("the journal's checkpoints stay on this machine"),
+    _("set journal.file to a file on another machine, or journal.stamps to a timestamp service"),
 )
 
 
-def _finding(severity: Severity, message: tuple[str, str], todo: tuple[str, str] = ("", "")) -> CheckFinding:
-    return CheckFinding(
+def _finding(severity: Severity, message: Message, todo: Message = EMPTY) -> CheckFinding:
+    return CheckFinding.create(
         code="MM-CHECK-JOURNAL",
         severity=severity,
         system="",
         kind="",
-        ru=message[0],
-        en=message[1],
-        todo_ru=todo[0],
-        todo_en=todo[1],
+        message=message,
+        todo=todo,
     )
 
 
@@ -231,8 +226,7 @@ def _sign(key: SigningKey, body: bytes) -> tuple[PublicKey, bytes]:
     """Sign `body`. Raise `KeyUnavailable` if signing fails or the public key does not verify the result."""
     public_key, signature = key.public(), key.sign(body)
     if not is_signed(public_key, body, signature):
-        ru, en = "подпись не сходится с открытым ключом", "the signature does not match the public key"
-        raise service_denied(ru, en)
+        raise service_denied(_("the signature does not match the public key"))
     return public_key, signature
 
 

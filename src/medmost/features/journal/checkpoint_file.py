@@ -12,6 +12,8 @@ from pathlib import Path
 from medmost.domain.errors import Transient
 from medmost.features.journal.checkpoints import CHECKPOINT_PREFIX, Checkpoint, read_line
 from medmost.files.access import reason
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 
 class FileUnavailable(Transient):
@@ -29,7 +31,7 @@ def read_checkpoints(path: Path) -> Iterator[Checkpoint]:
                 except ValueError:  # an interrupted write; the checkpoint is appended again later
                     continue
     except OSError as error:
-        raise unavailable(*reason(path, error)) from error
+        raise unavailable(reason(path, error)) from error
 
 
 def add_checkpoints(path: Path, checkpoints: list[Checkpoint]) -> None:
@@ -49,12 +51,11 @@ def add_checkpoints(path: Path, checkpoints: list[Checkpoint]) -> None:
             file.flush()
             os.fsync(file.fileno())
     except OSError as error:
-        raise unavailable(*reason(path, error)) from error
+        raise unavailable(reason(path, error)) from error
 
 
-def unavailable(ru: str, en: str) -> FileUnavailable:
+def unavailable(message: Message) -> FileUnavailable:
     return FileUnavailable(
         "MM-JOURNAL-FILE",
-        f"Файл контрольных точек журнала (journal.file) недоступен: {ru}",
-        f"the journal checkpoint file (journal.file) cannot be used: {en}",
+        _("the journal checkpoint file (journal.file) cannot be used: {reason}").format(reason=message),
     )

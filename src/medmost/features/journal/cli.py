@@ -17,6 +17,7 @@ from medmost.terminal.formatting import at
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, out, print_localized
 from medmost.terminal.progress import show_progress
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.crypto.signing_key import PublicKey
@@ -72,8 +73,9 @@ def _read_key(path: Path) -> PublicKey:
     except ValueError as error:
         raise Fatal(
             "MM-CLI-KEY",
-            f"{path}: это не открытый ключ журнала; его показывает medmost journal key",
-            f"{path} is not a journal public key; run `medmost journal key` to print the key",
+            _("{path} is not a journal public key; run `medmost journal key` to print the key").format(
+                path=path
+            ),
         ) from error
 
 
@@ -104,14 +106,12 @@ def export(
     It never contains keys or values of patient records.
     """
     if month and to is None:
-        raise exit_for_error(Fatal("MM-CLI-EXPORT", "Для --month нужен --to", "--month requires --to"))
+        raise exit_for_error(Fatal("MM-CLI-EXPORT", _("--month requires --to")))
     if to is not None:
         if act or who or way:
-            ru, en = (
-                "С --to журнал выгружается целиком",
-                "--to exports the entire journal and cannot be filtered",
+            raise exit_for_error(
+                Fatal("MM-CLI-EXPORT", _("--to exports the entire journal and cannot be filtered"))
             )
-            raise exit_for_error(Fatal("MM-CLI-EXPORT", ru, en))
         ask(config, WriteJournal(file=str(to.resolve()), month=month), json, show_file)
     code, result = perform(config, Export(what="journal", act=act, actor=who, way=way, by=actor()))
     for row in result["rows"]:
@@ -130,34 +130,31 @@ def key(config: Config = None, json: Json = False) -> None:
 # ---------------------------------------------------------------- output
 def show_file(result: dict[str, Any]) -> None:
     count, file = result["entries"], result["file"]
-    print_localized(f"Записей: {count}, файл {file}", f"{count} entries in {file}")
+    print_localized(_("{count} entries in {file}").format(count=count, file=file))
 
 
 def show_faults(result: dict[str, Any]) -> None:
     faults = result["broken" if lang() == "en" else "broken_ru"]
     if not faults:
-        print_localized("Целостность журнала подтверждена", "The audit log has not been altered")
+        print_localized(_("The audit log has not been altered"))
     for fault in faults:
-        print_localized(
-            f"Целостность журнала нарушена: {fault}", f"The audit log has been altered: {fault}", style="red"
-        )
+        print_localized(_("The audit log has been altered: {fault}").format(fault=fault), style="red")
 
 
 def show_proof(proof: dict[str, Any]) -> None:
     show_faults(proof)
     count = proof["entries"]
-    print_localized(f"Записей: {count}", f"Entries: {count}")
+    print_localized(_("Entries: {count}").format(count=count))
     if proof["until"]:
         until = at(proof["until"])
-        print_localized(f"Последняя контрольная точка: {until}", f"Last checkpoint: {until}")
+        print_localized(_("Last checkpoint: {until}").format(until=until))
     if count := proof["deleted"]:
         days = proof["keep_days"]
-        ru = f"Удалено по сроку хранения ({days} дн.): {count}"
-        print_localized(ru, f"Deleted after the retention period ({days} days): {count}")
+        print_localized(
+            _("Deleted after the retention period ({days} days): {count}").format(days=days, count=count)
+        )
     if count := proof["stamps"]:
         since = at(proof["stamped_since"])
-        ru = f"Меток времени: {count}, первая {since}"
-        print_localized(ru, f"Timestamps: {count}, starting {since}")
+        print_localized(_("Timestamps: {count}, starting {since}").format(count=count, since=since))
     if count := proof["unchecked_stamps"]:
-        ru = f"Меток времени не проверено: {count}, укажите --authority"
-        print_localized(ru, f"Timestamps not verified: {count}; specify --authority")
+        print_localized(_("Timestamps not verified: {count}; specify --authority").format(count=count))

@@ -31,14 +31,16 @@ from medmost.features.journal.checkpoints import (
 from medmost.features.journal.rfc3161 import stamped_at, verify_timestamp
 from medmost.files.access import inherit_owner
 from medmost.store.history import journal
-from medmost.store.history.journal_chain import ChainCheck, Fault, format_utc_time
+from medmost.store.history.journal_chain import ChainCheck, format_utc_time
 from medmost.store.transaction import Transaction
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 DAY: Final = 86400.0
 HASH_DIGITS: Final = 64
 MAX_TIMESTAMP_DELAY_SECONDS: Final = 3600.0
 """The maximum delay in seconds between a checkpoint and its timestamp."""
-_NO_CHECKPOINT: Final = Fault("нет ни одной верной контрольной точки", "no valid checkpoint was found")
+_NO_CHECKPOINT: Final = _("no valid checkpoint was found")
 
 
 class VerificationResult(msgspec.Struct, kw_only=True):
@@ -77,14 +79,14 @@ class JournalFile:
         """Write exactly the entries that the statement of a month describes."""
         self._write(
             entry
-            for writer, (last, _) in statement.heads.items()
+            for writer, (last, __) in statement.heads.items()
             for entry in journal.entries_between(tx, writer, statement.deleted.get(writer, (0, ""))[0], last)
         )
 
     def _write(self, entries: Iterable[tuple[str, int, str, bytes]]) -> None:
         descriptor = os.open(self._temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         with os.fdopen(descriptor, "wb") as file:
-            for _, _, entry, digest in entries:
+            for *__, entry, digest in entries:
                 file.write(b"%s %s\n" % (digest.hex().encode(), entry.encode()))
                 self.entries += 1
 
@@ -115,7 +117,7 @@ def verify_files(
         authority: The certificate file for verifying timestamps.
         digests: Checkpoint digests from notifications. Each one must match a checkpoint in the files.
     """
-    faults: list[Fault] = []
+    faults: list[Message] = []
     archives = {path: month for path in paths if (month := _archived_month(path))}
     signed = _signed_checkpoints(paths, keys, faults, archives)
     archived = _verify_archives(archives, [item.statement for item in signed], faults) if archives else 0
@@ -135,13 +137,12 @@ def verify_files(
     known_digests = {item.checkpoint.digest() for item in signed}
     for digest in digests:
         if digest.strip() not in known_digests:
-            ru, en = f"нет контрольной точки {digest}", f"the checkpoint {digest} is missing"
-            faults.append(Fault(ru, en))
+            faults.append(_("the checkpoint {digest} is missing").format(digest=digest))
     stamp_times, unchecked = _check_stamps(signed, authority, faults)
     return VerificationResult(
         entries=check.entries + archived,
         until=None if last is None else last.at,
-        deleted=sum(seq for seq, _ in deleted.values()),
+        deleted=sum(seq for seq, __ in deleted.values()),
         keep_days=None if last is None else last.keep_days,
         stamps=len(stamp_times),
         unchecked_stamps=unchecked,
@@ -158,14 +159,14 @@ def _as_chain_starts(entries: dict[str, Entry]) -> dict[str, tuple[int, bytes]]:
 def _archived_month(path: Path) -> str:
     """Return the month that a file claims to contain, or an empty string if it is not an archive."""
     month = ""
-    for _, line in _lines(path):
+    for __, line in _lines(path):
         if line.startswith(CHECKPOINT_PREFIX):
             with suppress(ValueError):  # reported by `_signed_checkpoints`
                 month = read_line(line).read().month or month
     return month
 
 
-def _verify_archives(archives: dict[Path, str], signed: Sequence[Statement], faults: list[Fault]) -> int:
+def _verify_archives(archives: dict[Path, str], signed: Sequence[Statement], faults: list[Message]) -> int:
     """Verify archives as one continuous part of the journal, and return the number of their entries."""
     months = sorted((statement for statement in signed if statement.month), key=lambda item: item.month)
     if {statement.month for statement in months} != set(archives.values()):
@@ -189,14 +190,14 @@ def _lines(path: Path) -> Iterator[tuple[int, bytes]]:
 
 
 def _signed_checkpoints(
-    paths: Sequence[Path], keys: Sequence[PublicKey], faults: list[Fault], archives: Container[Path]
+    paths: Sequence[Path], keys: Sequence[PublicKey], faults: list[Message], archives: Container[Path]
 ) -> list[_VerifiedCheckpoint]:
     """Return the checkpoints that are signed by one of `keys`, oldest first. Add errors to `faults`."""
     verified: dict[tuple[str, bytes], _VerifiedCheckpoint] = {}
     times_by_unknown_key: dict[str, list[float]] = {}
     by_name = {key_fingerprint(key): key for key in keys}
     for path in paths:
-        exported = any(not line.startswith(CHECKPOINT_PREFIX) for _, line in _lines(path))
+        exported = any(not line.startswith(CHECKPOINT_PREFIX) for __, line in _lines(path))
         for line_number, line in _lines(path):
             if not line.startswith(CHECKPOINT_PREFIX):
                 continue
@@ -212,8 +213,7 @@ def _signed_checkpoints(
                 times_by_unknown_key.setdefault(checkpoint.key, []).append(statement.at)
             elif not is_signed(key, checkpoint.statement.encode(), checkpoint.signature):
                 when = format_utc_time(statement.at)
-                ru, en = f"контрольная точка {when} изменена", f"the checkpoint of {when} was changed"
-                faults.append(Fault(ru, en))
+                faults.append(_("the checkpoint of {when} was changed").format(when=when))
             else:
                 identity = (checkpoint.statement, checkpoint.stamp)
                 in_export = exported and path not in archives
@@ -222,15 +222,14 @@ def _signed_checkpoints(
     for name, times in times_by_unknown_key.items():
         first, last = format_utc_time(min(times)), format_utc_time(max(times))
         faults.append(
-            Fault(
-                f"контрольные точки с {first} по {last} ({len(times)}) подписаны другим ключом, {name}",
-                f"the checkpoints from {first} to {last} ({len(times)}) are signed by another key, {name}",
+            _("the checkpoints from {first} to {last} ({count}) are signed by another key, {name}").format(
+                first=first, last=last, count=len(times), name=name
             )
         )
     return sorted(verified.values(), key=lambda item: item.statement.at)
 
 
-def _verify_entries(path: Path, check: ChainCheck, faults: list[Fault]) -> None:
+def _verify_entries(path: Path, check: ChainCheck, faults: list[Message]) -> None:
     for line_number, line in _lines(path):
         if line.startswith(CHECKPOINT_PREFIX):
             continue
@@ -246,7 +245,7 @@ def _verify_entries(path: Path, check: ChainCheck, faults: list[Fault]) -> None:
         check.take(writer, seq, text, digest)
 
 
-def _find_early_deletions(statements: Sequence[Statement]) -> Iterator[Fault]:
+def _find_early_deletions(statements: Sequence[Statement]) -> Iterator[Message]:
     """Yield an error for each chain whose oldest entries were deleted before their retention period ended.
 
     An entry that a checkpoint does not cover must have been written after that checkpoint.
@@ -265,21 +264,22 @@ def _find_early_deletions(statements: Sequence[Statement]) -> Iterator[Fault]:
                 and statements[first_covering - 1].at > statement.at - (statement.keep_days - 1) * DAY
             ):
                 when = format_utc_time(statements[first_covering - 1].at)
-                yield Fault(
-                    f"{writer}: записи до {deleted} удалены раньше срока, часть из них сделана после {when}",
-                    f"{writer}: entries up to {deleted} were deleted before the retention period ended; "
-                    f"some were written after {when}",
+                yield (
+                    _(
+                        "{writer}: entries up to {deleted} were deleted before the retention period ended; "
+                        "some were written after {when}"
+                    ).format(writer=writer, deleted=deleted, when=when)
                 )
                 break
 
 
 def _check_stamps(
-    signed: Sequence[_VerifiedCheckpoint], authority: Path | None, faults: list[Fault]
+    signed: Sequence[_VerifiedCheckpoint], authority: Path | None, faults: list[Message]
 ) -> tuple[list[float], int]:
     """Return the times of all valid timestamps, and the number that could not be verified."""
     times: list[float] = []
     unchecked = 0
-    for checkpoint, statement, _ in signed:
+    for checkpoint, statement, __ in signed:
         if not checkpoint.stamp:
             continue
         if authority is None:
@@ -292,17 +292,11 @@ def _check_stamps(
         except ValueError:
             at, valid = 0.0, False
         if not valid:
-            ru, en = (
-                f"метка времени у точки {when} неверна",
-                f"the checkpoint of {when} has an invalid timestamp",
-            )
-            faults.append(Fault(ru, en))
+            faults.append(_("the checkpoint of {when} has an invalid timestamp").format(when=when))
         elif at > statement.at + MAX_TIMESTAMP_DELAY_SECONDS:
             faults.append(
-                Fault(
-                    f"контрольная точка {when} сделана позже, чем в ней сказано: её метка времени — "
-                    f"{format_utc_time(at)}",
-                    f"the checkpoint of {when} is backdated: its timestamp is {format_utc_time(at)}",
+                _("the checkpoint of {when} is backdated: its timestamp is {at}").format(
+                    when=when, at=format_utc_time(at)
                 )
             )
         else:
@@ -310,8 +304,7 @@ def _check_stamps(
     return times, unchecked
 
 
-def _invalid_line(path: Path, line_number: int) -> Fault:
-    return Fault(
-        f"{path.name}: строка {line_number} — не запись журнала",
-        f"{path.name}: line {line_number} is not a journal entry",
+def _invalid_line(path: Path, line_number: int) -> Message:
+    return _("{path}: line {line_number} is not a journal entry").format(
+        path=path.name, line_number=line_number
     )

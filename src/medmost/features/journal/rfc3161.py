@@ -13,6 +13,8 @@ from asn1crypto.cms import ContentInfo
 from asn1crypto.tsp import TimeStampReq, TimeStampResp
 
 from medmost.domain.errors import Fatal, Transient
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 SECONDS: Final = 20.0
 MAX_RESPONSE_BYTES: Final = 1_000_000
@@ -46,26 +48,22 @@ def request_timestamp(url: str, body: bytes) -> bytes:
             )
     except requests.RequestException as error:
         name = type(error).__name__
-        raise _unavailable(
-            f"служба не отвечает ({name})", f"the service is not responding ({name})"
-        ) from error
+        raise _unavailable(_("the service is not responding ({name})").format(name=name)) from error
     if http_response.status_code != 200 or len(http_response.content) > MAX_RESPONSE_BYTES:
         status = http_response.status_code
-        raise _unavailable(f"служба ответила кодом {status}", f"the service returned status {status}")
+        raise _unavailable(_("the service returned status {status}").format(status=status))
     try:
         response = TimeStampResp.load(http_response.content)
         status = response["status"]["status"].native
         if not status.startswith("granted"):
-            raise _unavailable(f"служба отказала ({status})", f"the service rejected the request ({status})")
+            raise _unavailable(_("the service rejected the request ({status})").format(status=status))
         token = response["time_stamp_token"]
         info = _tst_info(token)
         digest_matches = info["message_imprint"]["hashed_message"].native == digest
         if not digest_matches or info["nonce"].native != nonce:
             raise ValueError("the digest or nonce does not match")
     except (ValueError, TypeError, KeyError) as error:
-        raise _unavailable(
-            "ответ службы — не метка времени", "the response is not a timestamp for this request"
-        ) from error
+        raise _unavailable(_("the response is not a timestamp for this request")) from error
     return bytes(token.dump())
 
 
@@ -93,11 +91,9 @@ def verify_timestamp(stamp: bytes, body: bytes, authority: Path) -> bool:
         try:
             return subprocess.run(command, check=False, capture_output=True, timeout=60).returncode == 0
         except FileNotFoundError as error:
-            ru, en = (
-                "Метки времени проверяет openssl, а его здесь нет",
-                "openssl is required to verify timestamps: install it",
-            )
-            raise Fatal("MM-CLI-OPENSSL", ru, en) from error
+            raise Fatal(
+                "MM-CLI-OPENSSL", _("openssl is required to verify timestamps: install it")
+            ) from error
 
 
 def _tst_info(token: Any) -> Any:
@@ -105,7 +101,7 @@ def _tst_info(token: Any) -> Any:
     return token["content"]["encap_content_info"]["content"].parsed
 
 
-def _unavailable(ru: str, en: str) -> StampUnavailable:
+def _unavailable(message: Message) -> StampUnavailable:
     return StampUnavailable(
-        "MM-JOURNAL-STAMP", f"Метки времени нет: {ru}", f"cannot obtain a timestamp: {en}"
+        "MM-JOURNAL-STAMP", _("cannot obtain a timestamp: {reason}").format(reason=message)
     )

@@ -28,9 +28,11 @@ from medmost.features.journal.schemas import (
 )
 from medmost.files.access import reason
 from medmost.store.history import journal
-from medmost.store.history.journal_chain import ConfirmedHead, Fault
+from medmost.store.history.journal_chain import ConfirmedHead
 from medmost.store.history.months import Month
 from medmost.store.transaction import Transaction
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 MAX_PAGE_SIZE = 10_000
 
@@ -67,12 +69,12 @@ async def list_journal(app: App, request: ListJournal) -> JournalPage:
 
 async def verify_journal(app: App, _: VerifyJournal) -> Verified:
     """Verify the journal against local and external checkpoints. Unavailable ones are reported as errors."""
-    confirmed_heads, read_errors = list[ConfirmedHead](), list[Fault]()
+    confirmed_heads, read_errors = list[ConfirmedHead](), list[Message]()
     if "journal.key" in app.config.references:
         try:
             confirmed_heads = await Anchoring(app).confirmed_heads()
         except Transient as error:
-            read_errors = [Fault(error.ru, error.en)]
+            read_errors = [Message.of(error)]
     faults = read_errors + await app.database.read(
         lambda tx: journal.verify(tx, app.context.cipher, confirmed_heads)
     )
@@ -95,7 +97,7 @@ async def write_journal(app: App, request: WriteJournal) -> ExportedJournal:
             file.finish, [checkpoint for checkpoint in signed if checkpoint.read().at <= last_checkpoint_at]
         )
     except OSError as error:
-        raise Fatal("MM-CLI-FILE", *reason(file.path, error)) from error
+        raise Fatal("MM-CLI-FILE", reason(file.path, error)) from error
     with contextlib.suppress(FileUnavailable):  # `Anchoring.keep` already sends a notification for this
         await anchoring.copy_to_external_file()
     return ExportedJournal(request.file, file.entries)
@@ -105,11 +107,7 @@ def _finished_month(text: str, now: float) -> Month:
     with contextlib.suppress(ValueError):
         if (month := Month.parse(text)) < Month.containing(now):
             return month
-    raise Fatal(
-        "MM-CLI-EXPORT",
-        "Укажите завершившийся месяц в формате ГГГГ-ММ",
-        "specify a month that has ended, in the format YYYY-MM",
-    )
+    raise Fatal("MM-CLI-EXPORT", _("specify a month that has ended, in the format YYYY-MM"))
 
 
 async def _archive_month(app: App, anchoring: Anchoring, file: JournalFile, month: Month) -> None:

@@ -10,6 +10,7 @@ from medmost.features.keys.schemas import MakePeopleKeys, RotateKey
 from medmost.terminal.execute import ask
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import print_localized
+from medmost.translation import gettext as _
 
 app = typer.Typer()
 
@@ -39,35 +40,29 @@ def people(config: Config = None, json: Json = False) -> None:
 
 def print_patient_key_file(result: dict[str, Any]) -> None:
     if result["file"]:
-        print_localized(f"Ключи пациентов: {result['file']}", f"Patient key file: {result['file']}")
+        print_localized(_("Patient key file: {file}").format(file=result["file"]))
     else:
-        print_localized(
-            "Файл не создан: нет прав на запись в каталог",
-            "The file was not created because the directory is not writable",
-        )
+        print_localized(_("The file was not created because the directory is not writable"))
 
 
 def print_rotation(rotated: dict[str, Any]) -> None:
     if not rotated["done"]:
-        print_localized("Ключ уже сменил другой процесс", "Another process rotated the key in the meantime")
+        print_localized(_("Another process rotated the key in the meantime"))
         return
     count = rotated["bodies"]
-    print_localized(
-        f"Ключ сменён, перешифровано записей: {count}", f"Key rotated; records re-encrypted: {count}"
-    )
+    print_localized(_("Key rotated; records re-encrypted: {count}").format(count=count))
     if rotated["set"]:
         line = f'state.key = "{rotated["set"]}"'
-        ru = f"Укажите в medmost.toml {line} и перезапустите medmost; до перезапуска действует и прежний ключ"
-        en = f"Set {line} in medmost.toml and restart medmost. Until then, the previous key also works"
-        print_localized(ru, en)
+        print_localized(
+            _(
+                "Set {line} in medmost.toml and restart medmost. Until then, the previous key also works"
+            ).format(line=line)
+        )
     if rotated["former_key"]:
         previous_key = rotated["former_key"]
-        ru = (
-            f"Прежний ключ: {previous_key}. Он нужен для расшифровки существующих резервных копий: "
-            "храните его с ними или уничтожьте"
+        print_localized(
+            _(
+                "Previous key: {previous_key}. It decrypts the existing database backups: "
+                "store it with them or destroy it"
+            ).format(previous_key=previous_key)
         )
-        en = (
-            f"Previous key: {previous_key}. It decrypts the existing database backups: "
-            "store it with them or destroy it"
-        )
-        print_localized(ru, en)

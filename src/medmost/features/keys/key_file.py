@@ -11,6 +11,7 @@ from pathlib import Path
 
 from medmost.domain.errors import Fatal
 from medmost.files.access import reason, write_new
+from medmost.translation import gettext as _
 
 KEY_BYTES = 32
 
@@ -76,9 +77,10 @@ def _fsync_directory(folder: Path) -> None:
 
 
 def _write_error(path: Path, error: OSError) -> Fatal:
-    ru, en = reason(path, error, ours=True)
+    message = reason(path, error, ours=True)
     return Fatal(
         "MM-KEY-FILE",
-        f"Файл ключа не заменить: {ru}. Новый ключ можно назвать самому: medmost key rotate --to",
-        f"the key file cannot be replaced: {en}. To specify a new key, use medmost key rotate --to",
+        _(
+            "the key file cannot be replaced: {reason}. To specify a new key, use medmost key rotate --to"
+        ).format(reason=message),
     )

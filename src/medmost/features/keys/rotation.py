@@ -26,6 +26,7 @@ from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import pairs
 from medmost.store.transaction import SharedTransaction, Transaction, lock_exclusive
+from medmost.translation import gettext as _
 
 PAUSE_FACTOR = 19.0
 """The pause after a batch, as a multiple of its duration. This limits the rotation to 5% of database time."""
@@ -54,8 +55,7 @@ def start_rotation(
     if isinstance(tx, SharedTransaction) and not tx.exclude_old_releases():
         raise Fatal(
             "MM-KEY-UPGRADE",
-            "К базе подключён процесс прежней версии: обновите все процессы и повторите смену ключа",
-            "a process of an earlier release is connected: upgrade all processes, then rotate the key",
+            _("a process of an earlier release is connected: upgrade all processes, then rotate the key"),
         )
     purposes = [*INDEXES, *(f"{name} {kind}" for kind in sorted(set(kinds)) for name in INDEXES_OF_KIND)]
     keys = rotated_keys(cipher.keys, purposes, pairs.next_id(tx) - 1, by.at)

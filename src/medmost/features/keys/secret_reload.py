@@ -23,6 +23,7 @@ from medmost.features.checks.schemas import CheckFinding
 from medmost.features.notifications.state import Event
 from medmost.store import settings
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 log = structlog.get_logger()
 LOOKS_SECONDS: Final = 15.0
@@ -109,15 +110,15 @@ async def check_secrets(app: App) -> list[CheckFinding]:
     await app.database.write(partial(_record_secret_ages, app=app))
     max_days = app.config.secrets.days
     return [
-        CheckFinding(
+        CheckFinding.create(
             code="MM-CHECK-SECRET",
             severity="warning",
             system=_system_of(setting),
             kind="",
-            ru=f"{setting}: секрету {days} дн., срок — {max_days}",
-            en=f"{setting}: the secret is {days} days old, and the maximum is {max_days}",
-            todo_ru="получите новый и положите на место прежнего: перезапуск не нужен",
-            todo_en="replace it with a new secret; no restart is needed",
+            message=_("{setting}: the secret is {days} days old, and the maximum is {max_days}").format(
+                setting=setting, days=days, max_days=max_days
+            ),
+            todo=_("replace it with a new secret; no restart is needed"),
         )
         for setting, days in (await old_secrets(app)).items()
     ]
@@ -154,7 +155,7 @@ def _record_secret_ages(tx: Transaction, app: App) -> None:
 
 def _estimate_created_at(config: Config, setting: str, now: float) -> float:
     """Estimate when a secret was created: the modification time for a file, and `now` otherwise."""
-    scheme, _, name = config.references[setting].partition(":")
+    scheme, __, name = config.references[setting].partition(":")
     try:
         return min(now, (config.folder / name).stat().st_mtime) if scheme == "file" else now
     except OSError:

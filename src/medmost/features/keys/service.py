@@ -18,16 +18,13 @@ from medmost.operations.progress import Progress
 from medmost.store import erasure, key_ring
 from medmost.store.controls import stages
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 
 async def rotate_key(app: App, request: RotateKey, progress: Progress) -> RotatedKey:
     """Rotate the master key and all data keys. Raise `Fatal` (MM-KEY-BUSY) if a rotation is running."""
     if app.key_rotation_lock.locked():
-        ru, en = (
-            "Ключ уже меняется: дождитесь конца",
-            "a key rotation is already running: wait for it to finish",
-        )
-        raise Fatal("MM-KEY-BUSY", ru, en)
+        raise Fatal("MM-KEY-BUSY", _("a key rotation is already running: wait for it to finish"))
     async with app.key_rotation_lock:
         return await _rotate(app, request.to, request.actor, progress)
 
@@ -98,8 +95,7 @@ async def _next_key(app: App, to: str | None, file: KeyFile | None) -> MasterKey
         await asyncio.to_thread(new.seal, b"")
         return current if new.name == current.name else new
     if new.name == current.name:
-        ru, en = "Это и есть нынешний ключ: нужен другой", "this is the current key: specify a different one"
-        raise Fatal("MM-KEY-SAME", ru, en)
+        raise Fatal("MM-KEY-SAME", _("this is the current key: specify a different one"))
     return new
 
 
@@ -119,11 +115,10 @@ def _journal_author(app: App, actor: str) -> RotationAuthor:
 
 def _key_file(app: App) -> KeyFile:
     """Return the master key file. Raise `Fatal` if the current key is not stored in a file."""
-    scheme, _, name = app.config.references.get("state.key", "").partition(":")
+    scheme, __, name = app.config.references.get("state.key", "").partition(":")
     if scheme != "file":
         raise Fatal(
             "MM-KEY-FILE",
-            "Нынешний ключ не в файле: назовите новый сами, medmost key rotate --to",
-            "the current key is not stored in a file: specify the new key with medmost key rotate --to",
+            _("the current key is not stored in a file: specify the new key with medmost key rotate --to"),
         )
     return KeyFile(Path(app.config.folder / name))

@@ -28,6 +28,8 @@ from medmost.terminal.formatting import table, translate
 from medmost.terminal.options import Config, Json, Since, Until, days, pair_id
 from medmost.terminal.output import err, lang, localized, out, print_localized
 from medmost.terminal.progress import show_progress
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 app = typer.Typer()
 
@@ -80,8 +82,11 @@ def import_(
     short_rows(consents.short)
     report: dict[str, Any] = {"skipped_sheets": consents.skipped} if consents.skipped else {}
     for sheet in consents.skipped:
-        ru, en = f"Лист «{sheet['sheet']}» пропущен", f'Sheet "{sheet["sheet"]}" was skipped'
-        err.print(localized(f"{ru}: {sheet['ru']}", f"{en}: {sheet['en']}"), markup=False)
+        message = _('Sheet "{sheet}" was skipped').format(sheet=sheet["sheet"])
+        err.print(
+            localized(verbatim("{reason}: {sheet}").format(reason=message, sheet=Message.from_dict(sheet))),
+            markup=False,
+        )
     if dry_run:
         report["wordings"] = count_wordings(
             (row["consent"] for row in consents.rows), datetime.now(UTC).date()
@@ -223,32 +228,30 @@ def _consent_of(file: Path) -> dict[str, Any]:
     except OSError as error:
         raise exit_for_error(unreadable(file, error)) from error
     if not paper.strip(b"\0\t\r\n "):
-        ru, en = (
-            f"{file}: файл согласия пуст, отсканируйте согласие повторно",
-            f"{file} is empty: scan the consent again",
+        raise exit_for_error(
+            Fatal("MM-CLI-FILE", _("{file} is empty: scan the consent again").format(file=file))
         )
-        raise exit_for_error(Fatal("MM-CLI-FILE", ru, en))
     return {"file": file.name, "sha256": hashlib.sha256(paper).hexdigest()}
 
 
 def print_links(rows: list[dict[str, Any]]) -> None:
     """Print a table of links, with the reason for each rejection or suspension."""
     if not rows:
-        print_localized("Подключённых полисов нет", "No linked policies")
+        print_localized(_("No linked policies"))
         return
     listed = table(
         "ID",
-        localized("учётная запись", "account"),
-        localized("полис", "policy"),
+        localized(_("account")),
+        localized(_("policy")),
         translate("State"),
     )
     for link in rows:
         cause = link.get("refusal") or link.get("suspension")
         state = LINK_STATE_LABELS[lang()].get(link["state"], link["state"])
-        reason = f": {localized(cause['ru'], cause['en'])} ({cause['code']})" if cause else ""
+        reason = f": {localized(Message.from_dict(cause))} ({cause['code']})" if cause else ""
         listed.add_row(str(link["id"]), str(link["oid"]), link["policy_number"], state + reason)
     out.print(listed)
-    print_localized(f"Всего: {len(rows)}", f"Total: {len(rows)}")
+    print_localized(_("Total: {count}").format(count=len(rows)))
 
 
 def _line(refused: dict[str, Any]) -> int:
@@ -261,7 +264,7 @@ def ignored_columns(names: list[str]) -> None:
     if names:
         columns = ", ".join(f"«{name}»" for name in names)
         err.print(
-            localized(f"Пропущены столбцы: {columns}", f"Ignored columns: {columns}"),
+            localized(_("Ignored columns: {columns}").format(columns=columns)),
             markup=False,
         )
 
@@ -270,10 +273,11 @@ def short_rows(lines: list[int]) -> None:
     """Print the numbers of the lines that have fewer cells than the header to stderr."""
     if lines:
         numbers = ", ".join(map(str, lines[:20])) + (" …" if len(lines) > 20 else "")
-        ru = f"Строки короче заголовка, недостающие ячейки считаются пустыми: {numbers}"
         err.print(
             localized(
-                ru, f"Lines shorter than the header, whose missing cells are treated as empty: {numbers}"
+                _(
+                    "Lines shorter than the header, whose missing cells are treated as empty: {numbers}"
+                ).format(numbers=numbers)
             ),
             markup=False,
         )
@@ -282,14 +286,14 @@ def short_rows(lines: list[int]) -> None:
 def _not_checked(rows: list[dict[str, Any]], *, dry_run: bool) -> None:
     """Report the rows that could not be verified with EMIAS, the reason and what happens next."""
     cause, lines = rows[0], _spans(sorted(map(_line, rows)))
-    ru, en = (
-        f"{cause['code']}: строки {lines}: {cause['ru']}.",
-        f"{cause['code']}: lines {lines}: {cause['en']}.",
+    message = _("{code}: lines {lines}: {cause}.").format(
+        code=cause["code"], lines=lines, cause=Message.from_dict(cause)
     )
     if not dry_run:
-        ru += " Они будут проверены, когда система станет доступна. Результат: medmost link list"
-        en += " They will be verified when the system is available. See medmost link list"
-    err.print(localized(ru, en), markup=False)
+        message = _(
+            "{reason} They will be verified when the system is available. See medmost link list"
+        ).format(reason=message)
+    err.print(localized(message), markup=False)
 
 
 def _spans(numbers: list[int]) -> str:
@@ -308,52 +312,56 @@ def linked(result: dict[str, Any]) -> None:
     """Print the counts of linked, already linked and rejected rows, or the forecast of a dry run."""
     if wordings := result.get("wordings"):
         listed = table(
-            localized("текст согласия", "consent text"),
-            localized("строк", "rows"),
-            localized("принят", "accepted"),
+            localized(_("consent text")),
+            localized(_("rows")),
+            localized(_("accepted")),
         )
         for wording in wordings:
-            accepted = localized("да", "yes") if wording["accepted"] else localized("нет", "no")
+            accepted = localized(_("yes")) if wording["accepted"] else localized(_("no"))
             listed.add_row(Text(wording["text"]), str(wording["count"]), accepted)
         out.print(listed)
     present, refused = result["present"], len(result["refused"])
     if "would_link" in result:
         number = result["would_link"]
-        ru = f"Будет подключено {number}, уже подключено {present}, отклонено {refused}; ничего не изменено"
-        en = f"{number} would be linked, {present} already linked, {refused} rejected; nothing was changed"
+        message = _(
+            "{number} would be linked, {present} already linked, {refused} rejected; nothing was changed"
+        ).format(number=number, present=present, refused=refused)
     else:
         number = len(result["linked"])
-        ru = f"Подключено {number}, уже было подключено {present}, отклонено {refused}"
-        en = f"{number} linked, {present} already linked, {refused} rejected"
+        message = _("{number} linked, {present} already linked, {refused} rejected").format(
+            number=number, present=present, refused=refused
+        )
     if unchecked := len(result.get("unchecked", ())):
-        ru += f"; не проверено {unchecked}"
-        en += f"; {unchecked} not checked"
-    print_localized(ru, en)
+        message = _("{reason}; {unchecked} not checked").format(reason=message, unchecked=unchecked)
+    print_localized(message)
 
 
 def not_linked(result: dict[str, Any]) -> None:
     """Print each rejected row to stderr, and a notice if reading the backlog is postponed."""
     for row in result["refused"]:
-        location = localized(f"строка {_line(row)}, полис", f"line {_line(row)}, policy")
+        location = localized(_("line {line}, policy").format(line=_line(row)))
         if "sheet" in row:
-            location = localized(f"лист «{row['sheet']}», {location}", f'sheet "{row["sheet"]}", {location}')
-        rest = f": {location} {row['policy_number']}: {localized(row['ru'], row['en'])}"
+            location = localized(
+                _('sheet "{sheet}", {location}').format(sheet=row["sheet"], location=location)
+            )
+        rest = f": {location} {row['policy_number']}: {localized(Message.from_dict(row))}"
         err.print(Text.assemble((row["code"], "red"), rest))
     if unchecked := result.get("unchecked"):
         _not_checked(unchecked, dry_run="would_link" in result)
     if result["rounded"]:
         err.print(
             localized(
-                "Похоже, табличный редактор округлил все номера полисов: "
-                "сделайте столбец текстовым и введите номера заново",
-                "A spreadsheet seems to have rounded all policy numbers: "
-                "make the column text and enter them again",
+                _(
+                    "A spreadsheet seems to have rounded all policy numbers: "
+                    "make the column text and enter them again"
+                )
             )
         )
     if result["later"]:
         err.print(
             localized(
-                f"{result['later']}: накопленные записи будут прочитаны, когда система станет доступна",
-                f"{result['later']}: the backlog will be read when the system is available",
+                _("{later}: the backlog will be read when the system is available").format(
+                    later=result["later"]
+                )
             )
         )

@@ -17,6 +17,8 @@ from medmost.domain.errors import Fatal
 from medmost.features.links.consent_wording import is_denial
 from medmost.files.access import reason
 from medmost.files.spreadsheets import Line, Table, TableError, plain_name, stream_table, table_of
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 _NAMES: Final = {
     "oid": (
@@ -51,14 +53,8 @@ _BORN: Final = re.compile(r"рожд[её]н|родил|^др|^д\.? ?р\b|birth
 _OTHER_BORN: Final = re.compile(r"мест|город|страна|свидетельств|place|city|country|certificate")
 _COLUMNS: Final = {plain_name(name): column for column, names in _NAMES.items() for name in names}
 NEEDED: Final = ("oid", "policy_number", "consent")
-_HIDDEN: Final = (
-    "строка скрыта: чтобы подключить её, снимите фильтр или отобразите строку",
-    "the row is hidden: clear the filter or unhide the row to import it",
-)
-_DENIED: Final = (
-    "судя по названию, на листе нет действующих согласий; если есть, переименуйте его",
-    "its name suggests that it lists no valid consents; rename it if it does",
-)
+_HIDDEN: Final = _("the row is hidden: clear the filter or unhide the row to import it")
+_DENIED: Final = _("its name suggests that it lists no valid consents; rename it if it does")
 
 
 class PackedRows(Sequence[dict[str, Any]]):
@@ -130,11 +126,10 @@ def read_consents(file: Path) -> ConsentList:
         raise unreadable(file, error) from error
     except TableError as error:
         columns = ", ".join(_NAMES)
-        ru, en = (
-            f"{file}: {error.ru}; нужны столбцы {columns}",
-            f"{file}: {error.en}; the columns are {columns}",
-        )
-        raise Fatal("MM-CLI-FILE", ru, en) from error
+        raise Fatal(
+            "MM-CLI-FILE",
+            _("{file}: {error}; the columns are {columns}").format(file=file, error=error, columns=columns),
+        ) from error
 
 
 def _consents_in(file: Path, table: Table) -> ConsentList:
@@ -151,14 +146,14 @@ def _tables(first: Table, skipped: list[dict[str, str]]) -> list[Table]:
     tables = [first]
     for sheet in first.other_sheets:
         if sheet.hidden:
-            skipped.append({"sheet": sheet.name, "ru": "лист скрыт", "en": "the sheet is hidden"})
+            skipped.append({"sheet": sheet.name, **_("the sheet is hidden").as_dict()})
             continue
         try:
             tables.append(table_of(sheet, _column, NEEDED))
         except TableError as error:
             # The column names in the message would be cells of an arbitrary sheet.
-            ru, en = (text.partition(" (")[0] for text in (error.ru, error.en))
-            skipped.append({"sheet": sheet.name, "ru": ru, "en": en})
+            reason = Message.of(error).map(lambda text: text.partition(" (")[0])
+            skipped.append({"sheet": sheet.name, **reason.as_dict()})
     if len(tables) == 1:
         return tables
     skipped += [
@@ -174,7 +169,7 @@ def _add_rows(consents: ConsentList, table: Table, sheet: dict[str, str]) -> Non
         assert line is not None
         position = {"row": len(consents.rows) + len(consents.misfits) + 1, "line": line.number, **sheet}
         if line.hidden:
-            consents.misfits.append(position | _rejected(table, line, *_HIDDEN))
+            consents.misfits.append(position | _rejected(table, line, _HIDDEN))
             continue
         if table.misfit(line) is not None:
             if not _is_complete_short_row(table, line, following):
@@ -207,9 +202,12 @@ def _reject_misspelled(file: Path, table: Table) -> None:
         born = "birth_date" in missing and _is_birth_date_header(header)
         if close or born:
             name, line = "birth_date" if born else _COLUMNS[close[0]], table.head.number
-            ru = f"{file}: строка {line}: столбец «{header}» — это {name}? Назовите его так или уберите"
-            en = f'{file}: line {line}: is the column "{header}" {name}? Call it so or remove it'
-            raise Fatal("MM-CLI-FILE", ru, en)
+            raise Fatal(
+                "MM-CLI-FILE",
+                _('{file}: line {line}: is the column "{header}" {name}? Call it so or remove it').format(
+                    file=file, line=line, header=header, name=name
+                ),
+            )
 
 
 def _is_birth_date_header(header: str) -> bool:
@@ -232,18 +230,19 @@ def _cell_count_error(table: Table, line: Line) -> dict[str, Any]:
     return _rejected(
         table,
         line,
-        f"ячеек {cells}, а столбцов {columns}: возможно, текст с разделителем не взят в кавычки",
-        f"{cells} cells, but {columns} columns: a text with a delimiter may lack its quotes",
+        _("{cells} cells, but {columns} columns: a text with a delimiter may lack its quotes").format(
+            cells=cells, columns=columns
+        ),
     )
 
 
-def _rejected(table: Table, line: Line, ru: str, en: str) -> dict[str, Any]:
+def _rejected(table: Table, line: Line, message: Message) -> dict[str, Any]:
     from medmost.features.links.service import masked  # slow to import, and few lists need it
 
     number = masked(table.cell(line, "policy_number").strip())
-    return {"policy_number": number, "field": None, "code": "MM-LINK-ROW", "ru": ru, "en": en}
+    return {"policy_number": number, "field": None, "code": "MM-LINK-ROW", **message.as_dict()}
 
 
 def unreadable(file: Path, error: OSError) -> Fatal:
     """Return the error for a file that cannot be opened or read."""
-    return Fatal("MM-CLI-FILE", *reason(file, error))
+    return Fatal("MM-CLI-FILE", reason(file, error))

@@ -16,9 +16,10 @@ from medmost.files.validation import validate_file
 from medmost.files.yaml_source import FileCodes, YamlSource
 from medmost.i18n.names import Lang
 from medmost.i18n.system_titles import apply_system_titles
+from medmost.translation import gettext as _
 
 INVALID: Final = "MM-LINK-TEMPLATE"
-_CODES: Final = FileCodes(INVALID, INVALID, INVALID, ("согласия", "consent"))
+_CODES: Final = FileCodes(INVALID, INVALID, INVALID, _("consent"))
 _PLACEHOLDER: Final = re.compile(r"\{(\w+)\}")
 _VERSION: Final = re.compile(r"[0-9][0-9.-]{0,30}")
 _OPTIONAL_PLACEHOLDERS: Final = frozenset({"emias"})
@@ -63,9 +64,12 @@ def load_template(path: Path | None) -> Template:
     source = YamlSource(path, _CODES)
     custom = validate_file(source, Template)
     if not _VERSION.fullmatch(str(custom.version)):
-        ru = "номер редакции состоит из цифр, точек и дефисов, например 2027-01-1"
-        en = "a version consists of digits, periods and hyphens, such as 2027-01-1"
-        raise source.wrong(INVALID, source.line("$.version"), "version", ru, en)
+        raise source.wrong(
+            INVALID,
+            source.line("$.version"),
+            "version",
+            _("a version consists of digits, periods and hyphens, such as 2027-01-1"),
+        )
     ru_wording, en_wording = (
         _complete(source, lang, custom.wording(lang), builtin.wording(lang)) for lang in LANGUAGES
     )
@@ -77,7 +81,7 @@ def _complete(source: YamlSource, lang: Lang, custom: Wording, builtin: Wording)
     for name, text in custom.phrases.items():
         field = f"{lang}.phrases.{name}"
         if name not in builtin.phrases and not name.startswith("record_"):
-            raise source.wrong(INVALID, source.line(f"$.{field}"), field, "такой фразы нет", "no such phrase")
+            raise source.wrong(INVALID, source.line(f"$.{field}"), field, _("no such phrase"))
         _check_placeholders(source, field, text, builtin.phrases.get(name, ""))
     return Wording(custom.consent, builtin.phrases | custom.phrases)
 
@@ -86,14 +90,14 @@ def _check_placeholders(source: YamlSource, field: str, text: str, builtin: str)
     """Reject a text that would hide a recipient or a retention period, or show a mistyped placeholder."""
     found, known = set(_PLACEHOLDER.findall(text)), set(_PLACEHOLDER.findall(builtin))
     if not text.strip():
-        ru, en = "текст пуст", "the text is empty"
+        message = _("the text is empty")
     elif unknown := sorted(found - known):
-        ru, en = f"неизвестная подстановка {{{unknown[0]}}}", f"unknown placeholder {{{unknown[0]}}}"
+        message = _("unknown placeholder {{{unknown}}}").format(unknown=unknown[0])
     elif missing := sorted(known - found - _OPTIONAL_PLACEHOLDERS):
-        ru, en = f"нет подстановки {{{missing[0]}}}", f"the placeholder {{{missing[0]}}} is missing"
+        message = _("the placeholder {{{missing}}} is missing").format(missing=missing[0])
     else:
         return
-    raise source.wrong(INVALID, source.line(f"$.{field}"), field, ru, en)
+    raise source.wrong(INVALID, source.line(f"$.{field}"), field, message)
 
 
 def fill(text: str, values: Mapping[str, str]) -> str:

@@ -31,6 +31,7 @@ from medmost.store import settings
 from medmost.store.records import links
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.policy_identity import POLICY
+from medmost.translation import ngettext
 
 log = structlog.get_logger("medmost.linking")
 SERVICES: Final = {"remd": "РЭМД", "fer": "КУ ФЭР", "smev3": "СМЭВ", "ferzl": "ФЕРЗЛ"}
@@ -94,7 +95,7 @@ class _Writer:
         return [
             self.phrase(f"record_{kind.name}")
             if f"record_{kind.name}" in self._phrases
-            else (kind.title_en if self._lang == "en" else kind.title_ru)
+            else (kind.title.text(self._lang))
             for kind in self._terms.sent_kinds
             if not channels or kind.channel in channels
         ]
@@ -154,13 +155,9 @@ def consent_text(terms: Terms, template: Template, lang: Lang) -> str:
 def period(days: int, lang: Lang) -> str:
     """Format a retention period in years if it is a whole number of years, and in days otherwise."""
     years = round(days / _DAYS_PER_YEAR)
-    in_years = years > 0 and abs(days - years * _DAYS_PER_YEAR) < 1
-    count = years if in_years else days
-    if lang == "en":
-        return f"{count} {'year' if in_years else 'day'}{'' if count == 1 else 's'}"
-    one, few, many = ("год", "года", "лет") if in_years else ("день", "дня", "дней")
-    last_digit = 0 if 11 <= count % 100 <= 14 else count % 10
-    return f"{count} {one if last_digit == 1 else few if 2 <= last_digit <= 4 else many}"
+    if years > 0 and abs(days - years * _DAYS_PER_YEAR) < 1:
+        return ngettext("{count} year", "{count} years", years).format(count=years).text(lang)
+    return ngettext("{count} day", "{count} days", days).format(count=days).text(lang)
 
 
 # ---------------------------------------------------------------- withdrawal receipts

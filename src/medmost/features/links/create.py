@@ -22,17 +22,17 @@ from medmost.sync.pairs.link_review import review_links
 from medmost.sync.pairs.policy_identity import POLICY, is_deleted, person_on
 from medmost.sync.pairs.reused_numbers import NUMBER_REUSED, hold_records
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 TAKEN: Final = (
     "MM-LINK-TAKEN",
-    "этот полис или эта учётная запись уже подключены: сначала отзовите прежнее подключение",
-    "this policy or this account is linked already: end the former link first",
+    _("this policy or this account is linked already: end the former link first"),
 )
 
 NO_CONSENT: Final = (
     "MM-LINK-CONSENT",
-    "нет действующего согласия: укажите текст согласия или номер бумажного бланка",
-    "there is no consent in effect: enter its text or the number of the paper form",
+    _("there is no consent in effect: enter its text or the number of the paper form"),
 )
 
 
@@ -97,22 +97,20 @@ def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
     return Opened(id_, ended)
 
 
-def refused(code: str, ru: str, en: str, field: str | None = None) -> Refused:
+def refused(code: str, message: Message, field: str | None = None) -> Refused:
     """Return a link rejection. `field` is the input that must be corrected."""
-    return Refused(code, ru, en, field=field)
+    return Refused(code, message, field=field)
 
 
 def check_wish(wish: LinkRequest) -> None:
     """Validate the policy number, account and consent. Raises the same errors as `open_link`."""
     policy, oid = wish.policy_number, wish.account
     if policy_number(policy) != policy:
-        ru = "номер полиса — это 16 цифр, у временного свидетельства — 9"
         raise refused(
-            "MM-LINK-POLICY", ru, "a policy number has 16 digits, a temporary certificate 9", "policy_number"
+            "MM-LINK-POLICY", _("a policy number has 16 digits, a temporary certificate 9"), "policy_number"
         )
     if not (oid.isascii() and oid.isdigit()):
-        ru = "номер учётной записи ЕСИА — это цифры"
-        raise refused("MM-LINK-ACCOUNT", ru, "the number of an ESIA account is digits", "oid")
+        raise refused("MM-LINK-ACCOUNT", _("the number of an ESIA account is digits"), "oid")
     if not is_consent(wish.consent):
         raise refused(*NO_CONSENT, "consent")
 
@@ -150,9 +148,7 @@ def _reject_stale_consent(
         ):
             raise refused(
                 "MM-LINK-PERSON",
-                "раньше эта учётная запись была подключена к другому человеку с этим номером полиса: "
-                "укажите дату рождения",
-                "this account was linked to another person with this policy number: enter the birth date",
+                _("this account was linked to another person with this policy number: enter the birth date"),
                 "birth_date",
             )
 

@@ -21,6 +21,8 @@ from medmost.features.links.matching import POLICY, policy_at
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
+from medmost.translation import join, verbatim
 
 
 class ConsentRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -46,8 +48,7 @@ def read_row(place: int, row: dict[str, Any], today: date) -> ConsentRow:
     )
     check_wish(request)
     if is_outside_its_period(consent, today):
-        ru = "срок действия согласия истёк или ещё не начался"
-        raise refused("MM-LINK-CONSENT", ru, "the consent has expired or has not started yet", "consent")
+        raise refused("MM-LINK-CONSENT", _("the consent has expired or has not started yet"), "consent")
     return ConsentRow(place=place, wish=request, birth_date=_birth_date(_text(row, "birth_date"), today))
 
 
@@ -63,10 +64,10 @@ def _policy_number(text: str) -> str:
     if parse.is_rounded(text):
         raise refused(
             "MM-LINK-POLICY",
-            "таблица округлила номер полиса, в нём 16 цифр: "
-            "сделайте столбец текстовым и впишите номера заново",
-            "a spreadsheet has rounded the policy number, it has 16 digits: "
-            "make the column text and enter them again",
+            _(
+                "a spreadsheet has rounded the policy number, it has 16 digits: "
+                "make the column text and enter them again"
+            ),
             "policy_number",
         )
     return "".join(text.split())  # `check_wish` reports the expected format
@@ -80,12 +81,12 @@ def _birth_date(text: str, today: date) -> str | None:
         return dates[0].isoformat()
     if dates:
         years = [str(candidate.year) for candidate in dates]
-        ru, en = f"год неясен ({' или '.join(years)})", f"the year may be {' or '.join(years)}"
+        message = _("the year may be {years}: write DD.MM.YYYY")
         raise refused(
-            "MM-LINK-BORN", f"{ru}: дата рождения пишется ДД.ММ.ГГГГ", f"{en}: write DD.MM.YYYY", "birth_date"
+            "MM-LINK-BORN", message.format(years=join(_(" or "), map(verbatim, years))), "birth_date"
         )
-    ru, en = "дата рождения пишется ДД.ММ.ГГГГ", "a birth date is written DD.MM.YYYY"
-    raise refused("MM-LINK-BORN", ru, en, "birth_date")
+    message = _("a birth date is written DD.MM.YYYY")
+    raise refused("MM-LINK-BORN", message, "birth_date")
 
 
 def today(app: App) -> date:
@@ -116,37 +117,29 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
     except Unusable:
         raise
     except Refused as error:
-        ru, en = (
-            apply_system_titles("ЕМИАС не принимает этот номер полиса"),
-            apply_system_titles("not a policy number for EMIAS"),
+        message = _("not a policy number for EMIAS").map(apply_system_titles)
+        return refused(
+            "MM-LINK-POLICY",
+            verbatim("{reason}: {error}").format(reason=message, error=error),
+            "policy_number",
         )
-        return refused("MM-LINK-POLICY", f"{ru}: {error.ru}", f"{en}: {error.en}", "policy_number")
     except MedmostError as error:
-        ru, en = (
-            f"полис не проверен, подключение не сделано: {error.ru}",
-            f"not checked, not linked: {error.en}",
-        )
-        return Refused(error.code, ru, en, means="wait")
+        message = _("not checked, not linked: {error}").format(error=error)
+        return Refused(error.code, message, means="wait")
     if policy is None:
-        ru, en = (
-            apply_system_titles("ЕМИАС не знает полиса с таким номером"),
-            apply_system_titles("EMIAS knows no policy with this number"),
-        )
+        message = _("EMIAS knows no policy with this number").map(apply_system_titles)
         if parse.is_rounded(row.wish.policy_number):
-            ru += ": возможно, таблица округлила его последние цифры"
-            en += ": a spreadsheet may have rounded its last digits"
-        return refused("MM-LINK-PERSON", ru, en, "policy_number")
+            message = _("{reason}: a spreadsheet may have rounded its last digits").format(reason=message)
+        return refused("MM-LINK-PERSON", message, "policy_number")
     if row.birth_date is None and policy.get("policy_number") != row.wish.policy_number:
         # Either the policy has a new number, or the system ignored the search parameters.
-        ru = apply_system_titles("под этим номером ЕМИАС показывает полис с другим: впишите и дату рождения")
-        en = apply_system_titles("EMIAS shows a policy with another number for it: enter the birth date, too")
-        return refused("MM-LINK-PERSON", ru, en, "birth_date")
-    if row.birth_date is not None and policy.get("birth_date") != row.birth_date:
-        ru, en = (
-            apply_system_titles("полис и дата рождения не подтверждены ЕМИАС"),
-            apply_system_titles("EMIAS does not confirm the person"),
+        message = _("EMIAS shows a policy with another number for it: enter the birth date, too").map(
+            apply_system_titles
         )
-        return refused("MM-LINK-PERSON", ru, en, "birth_date")
+        return refused("MM-LINK-PERSON", message, "birth_date")
+    if row.birth_date is not None and policy.get("birth_date") != row.birth_date:
+        message = _("EMIAS does not confirm the person").map(apply_system_titles)
+        return refused("MM-LINK-PERSON", message, "birth_date")
     request = msgspec.structs.replace(
         row.wish, holder=person_of(policy), birth_date_checked=row.birth_date is not None
     )

@@ -27,6 +27,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.engine.recovery import withdraw_durably
 from medmost.sync.inbound.policy_changes import compare_linked, compare_policies, record_holder_decision
 from medmost.sync.pairs import link_review
+from medmost.translation import gettext as _
 
 LIST_PART = 500
 
@@ -56,11 +57,10 @@ async def list_links(app: App, request: ListLinks) -> list[Link]:
 def _link_filter(tx: Transaction, app: App, request: ListLinks) -> links.LinkFilter:
     if request.state and request.state not in STATES:
         allowed = ", ".join(STATES)
-        ru, en = (
-            f"Нет такого состояния: {request.state}; есть {allowed}",
-            f"no state {request.state}; there are {allowed}",
+        raise Fatal(
+            "MM-LINK-STATE",
+            _("no state {state}; there are {allowed}").format(state=request.state, allowed=allowed),
         )
-        raise Fatal("MM-LINK-STATE", ru, en)
     person: dict[str, frozenset[bytes]] = {}
     if request.patient is not None:
         cipher = app.context.cipher
@@ -97,10 +97,10 @@ async def find_links(app: App, request: FindLinks) -> list[Link]:
     if snils is None and policy is None and not (text.isascii() and text.isdigit()):
         raise Fatal(
             "MM-CLI-SEARCH",
-            "Согласия ищут по номеру полиса (16 цифр, у временного свидетельства 9), СНИЛС или номеру "
-            "учётной записи ЕСИА",
-            "links are found by the number of a policy (16 digits, 9 of a temporary certificate), a SNILS or "
-            "the number of an ЕСИА account",
+            _(
+                "links are found by the number of a policy (16 digits, 9 of a temporary certificate), a "
+                "SNILS or the number of an ЕСИА account"
+            ),
         )
 
     def look(tx: Transaction) -> list[Link]:
@@ -108,7 +108,7 @@ async def find_links(app: App, request: FindLinks) -> list[Link]:
         people |= {links.patient_index(cipher, policy)} if policy else set()
         numbers = {number for person in people for number in patients.group(tx, person)}
         found = [*links.all_for_patients(tx, cipher, numbers), *links.all_for_account(tx, cipher, text)]
-        return [_line(link) for _, link in sorted({link.id: link for link in found}.items())]
+        return [_line(link) for __, link in sorted({link.id: link for link in found}.items())]
 
     return await app.database.read(look)
 
@@ -128,9 +128,7 @@ async def follow_link(app: App, request: FollowLink) -> Followed:
     if not await app.database.write(
         lambda tx: record_holder_decision(tx, app.context, pair, same=same, actor=request.actor)
     ):
-        raise Fatal(
-            "MM-CLI-NOTHELD", f"О паре {pair} никто не спрашивает", f"nobody is asked about pair {pair}"
-        )
+        raise Fatal("MM-CLI-NOTHELD", _("nobody is asked about pair {pair}").format(pair=pair))
     if same and not app.engine.running:
         await app.engine.poll_once([])  # read the backlog for the new number
         await app.engine.run_until_idle()
@@ -149,16 +147,11 @@ async def confirm_link(app: App, request: ConfirmLink) -> Link:
         context = app.context
         before = links.by_id(tx, context.cipher, request.id)
         if before is None or before.state != "active" or before.suspension is None:
-            ru, en = (
-                f"Приостановленного подключения {request.id} нет",
-                f"there is no suspended link {request.id}",
-            )
-            raise Fatal("MM-LINK-NONE", ru, en)
+            raise Fatal("MM-LINK-NONE", _("there is no suspended link {id}").format(id=request.id))
         dropped = link_review.confirm_link(tx, context, request.id, request.actor)
         after = links.by_id(tx, context.cipher, request.id) or before
         if (cause := after.suspension) is not None and before.suspension != Suspension.DECEASED:
-            ru, en = f"Подключение нельзя возобновить: {cause.ru}", f"the link cannot be resumed: {cause.en}"
-            raise Fatal(link_review.SUSPENDED, ru, en)
+            raise Fatal(link_review.SUSPENDED, _("the link cannot be resumed: {cause}").format(cause=cause))
         compare_policies(tx, context, dropped)
         compare_linked(tx, context, links.patient_index(context.cipher, after.policy_number))
         return _line(after)
@@ -175,6 +168,5 @@ async def revoke_link(app: App, request: RevokeLink) -> Revoked:
     consequences = consequences_of(terms_of(app.config, app.context.mappings))
     receipt = partial(store_receipt, link_id=request.id, consequences=consequences)
     if not await withdraw_durably(app.context, app.database, request.id, request.actor, receipt):
-        ru, en = f"Действующего подключения {request.id} нет", f"there is no active link {request.id}"
-        raise Fatal("MM-LINK-NONE", ru, en)
+        raise Fatal("MM-LINK-NONE", _("there is no active link {id}").format(id=request.id))
     return Revoked(request.id)

@@ -12,6 +12,7 @@ from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.links.choices import LINK_STATE_LABELS
 from medmost.features.links.schemas import STATES, ConfirmLink, FindLinks, ImportLinks, ListLinks, RevokeLink
 from medmost.features.pairs.schemas import ListClinics
+from medmost.translation import Message
 from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters
 from medmost.web.guards import WebRequest
 from medmost.web.params import LIST_PAGE_SIZE, Id, Ports
@@ -88,7 +89,7 @@ async def add(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     if linked.refused:
         refused = linked.refused[0]
         invalid_field = "paper" if refused.field == "consent" else refused.field or ""
-        error = Fatal(refused.code, refused.ru, refused.en)
+        error = Fatal(refused.code, Message.of(refused))
         return await _page(request, ports, error, entered=entered, wrong=invalid_field)
     return Redirect("/links?said=linked", status_code=303)
 

@@ -22,6 +22,7 @@ from medmost.store.controls import drift
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.mapping_amendments import amendments, store_amendments
 from medmost.sync.engine.mapping_versions import check_mapping_versions
+from medmost.translation import gettext as _
 
 
 async def amend_mapping(app: App, request: AmendMapping) -> Applied:
@@ -113,9 +114,7 @@ async def accept_changes(app: App, kinds: list[str], request: ApplyMappings) -> 
         proposed = [change for change in changes if change.kind in kinds and not change.holds]
         if not request.alone and any(change.by == request.actor for change in proposed):
             raise Fatal(
-                "MM-MAP-SAME",
-                "Это изменение предложили вы: утвердить его должен другой сотрудник",
-                "you have proposed this change yourself: another person has to agree",
+                "MM-MAP-SAME", _("you have proposed this change yourself: another person has to agree")
             )
         approved = [structs.replace(change, approved_by=request.actor) for change in proposed]
         store_amendments(tx, [*(change for change in changes if change not in proposed), *approved])
@@ -138,8 +137,7 @@ async def reject_mapping(app: App, request: RejectMapping) -> Applied:
         changes = amendments(tx)
         remaining = [change for change in changes if change.kind != kind or change.holds]
         if len(remaining) == len(changes):
-            raise Fatal("MM-MAP-NONE", "Здесь нечего отклонять: изменение сделано в файле",
-                        "there is nothing to reject: the change was made in a file")  # fmt: skip
+            raise Fatal("MM-MAP-NONE", _("there is nothing to reject: the change was made in a file"))
         store_amendments(tx, remaining)
         append_journal_entry(tx, app, {"act": "mapping.reject", "kind": kind, "actor": request.actor})
 

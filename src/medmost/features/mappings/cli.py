@@ -17,6 +17,8 @@ from medmost.terminal.config import config_folder
 from medmost.terminal.execute import act, ask, finish, perform
 from medmost.terminal.options import AlwaysJson, Config, Json, KindArgument
 from medmost.terminal.output import as_json, lang, localized, out, print_error, print_localized
+from medmost.translation import gettext as _
+from medmost.translation import join
 
 if TYPE_CHECKING:
     from medmost.mapping.compiler import KindMapping
@@ -45,8 +47,7 @@ def _one(config: Path | None, kind: str) -> KindMapping:
         print_error(
             Fatal(
                 "MM-CLI-KIND",
-                f"Нет такого типа данных: {kind}; есть {allowed}",
-                f"no data type {kind}; available: {allowed}",
+                _("no data type {kind}; available: {allowed}").format(kind=kind, allowed=allowed),
             )
         )
         raise typer.Exit(2)
@@ -82,7 +83,7 @@ def check(config: Config = None, json: Json = False) -> None:
         text for mapping in mappings.values() for text in (*_unfilled_fields(mapping), *_undeclared(mapping))
     ]
     warnings += [
-        f"{table.file}: {localized('пропущены листы', 'skipped sheets')}: {sheets}"
+        f"{table.file}: {localized(_('skipped sheets'))}: {sheets}"
         for table in load_crosswalks(kind_folders(folder, systems).own).values()
         if (sheets := ", ".join(table.skipped_sheets))
     ]
@@ -91,9 +92,7 @@ def check(config: Config = None, json: Json = False) -> None:
         finish((0, {"kinds": list(mappings), "version": version, "warnings": warnings}), json)
     for warning in warnings:
         out.print(warning)
-    print_localized(
-        f"Типов данных {len(mappings)}, версия {version}", f"{len(mappings)} data types, version {version}"
-    )
+    print_localized(_("{count} data types, version {version}").format(count=len(mappings), version=version))
 
 
 def _undeclared(mapping: KindMapping) -> Iterator[str]:
@@ -101,26 +100,26 @@ def _undeclared(mapping: KindMapping) -> Iterator[str]:
 
     if not is_declared(mapping.rule):
         yield localized(
-            f"Предупреждение: в типе данных {mapping.rule.kind} не указано clinical_parts, поэтому "
-            "неизвестные элементы записей пропускаются без проверки",
-            f"Warning: {mapping.rule.kind} does not declare clinical_parts, so unknown members of its "
-            "records are skipped without review",
+            _(
+                "Warning: {kind} does not declare clinical_parts, so unknown members of its records are "
+                "skipped without review"
+            ).format(kind=mapping.rule.kind)
         )
 
 
 def _unfilled_fields(mapping: KindMapping) -> Iterator[str]:
     """Yield a warning for each system that requires a field that the other system does not have."""
     from medmost.features.mappings.missing_required import unfilled
-    from medmost.systems.error_mapping import title_en, title_ru
+    from medmost.systems.error_mapping import system_title
 
     for side in BOTH:
         if fields := unfilled(mapping, side):
-            ru, en = (", ".join(field.title.in_lang(lang) for field in fields) for lang in ("ru", "en"))
+            titles = join(", ", (field.title for field in fields))
             yield localized(
-                f"{mapping.rule.kind}: {title_ru(side)} не примет новых записей: обязательные поля заполнить "
-                f"нечем ({ru}). Задайте им значения (constants) или укажите creates: [{side.other}]",
-                f"{mapping.rule.kind}: {title_en(side)} will reject new records: nothing fills fields that "
-                f"it requires ({en}). Give them values (constants), or set creates: [{side.other}]",
+                _(
+                    "{kind}: {system} will reject new records: nothing fills fields that it requires "
+                    "({reason}). Give them values (constants), or set creates: [{other}]"
+                ).format(kind=mapping.rule.kind, system=system_title(side), reason=titles, other=side.other)
             )
 
 
@@ -165,13 +164,12 @@ def _record(file: Path) -> tuple[Any, str]:
         print_error(
             Fatal(
                 "MM-CLI-FILE",
-                f"{file.name}, строка {error.lineno}: это не запись в JSON",
-                f"{file.name}, line {error.lineno}: this is not a JSON record",
+                _("{file}, line {line}: this is not a JSON record").format(file=file.name, line=error.lineno),
             )
         )
         raise typer.Exit(2) from error
     except UnicodeDecodeError as error:
-        print_error(Fatal("MM-CLI-FILE", f"{file.name}: файл не в UTF-8", f"{file.name} is not UTF-8"))
+        print_error(Fatal("MM-CLI-FILE", _("{file} is not UTF-8").format(file=file.name)))
         raise typer.Exit(2) from error
 
 
@@ -253,8 +251,12 @@ def crosswalk(
         raise typer.Exit(2) from error
     if name not in tables:
         available = ", ".join(tables)
-        print_error(Fatal("MM-CLI-CROSSWALK", f"Нет такой таблицы: {name}; есть {available}",
-                       f"no crosswalk {name}; available: {available}"))  # fmt: skip
+        print_error(
+            Fatal(
+                "MM-CLI-CROSSWALK",
+                _("no crosswalk {name}; available: {available}").format(name=name, available=available),
+            )
+        )
         raise typer.Exit(2)
     code, result = perform(config, ShowCrosswalk(name=name))
     rows = [

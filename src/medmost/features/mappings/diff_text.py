@@ -8,61 +8,61 @@ from typing import Any, Final
 from medmost.domain.kinds import Kind
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.operations.results import RuleChange
+from medmost.translation import EMPTY, Message, verbatim
+from medmost.translation import gettext as _
 
-_WORDS: Final[dict[str, tuple[str, str]]] = {
-    "at": ("", ""),
-    "or": ("читаются и прежние имена", "also read under"),
-    "as": ("формат", "format"),
-    "writes": ("записывается", "is written"),
-    "copies": ("записывается и в", "is written to as well"),
-    "codes": ("значения", "values"),
-    "crosswalk": ("словарь", "crosswalk"),
-    "required": ("обязательное", "required"),
-    "owner": ("чьё значение берётся", "whose value is taken"),
-    "style": ("как меняется", "how it changes"),
-    "order": ("порядок значений", "order of values"),
-    "words": ("принимает и слова", "takes words, too"),
-    "empty": ("знак пустого значения", "sign for no value"),
-    "row_key": ("чем различаются строки", "what tells rows apart"),
-    "leader": ("вслед за полем", "follows the field"),
-    "ends": ("кончается при", "ends with"),
-    "last": ("последняя строка стоит и в", "the last row is also at"),
-    "source": ("ведёт", "is kept by"),
-    "key": ("чем различаются записи", "what tells records apart"),
-    "creates": ("где создаются записи", "where records are made"),
-    "personal": ("только для подключённых полисов", "for linked policies only"),
-    "patient": ("номер полиса в поле", "the policy number is in"),
-    "clinical": ("конфликт блокирует всю запись", "a conflict holds the whole record"),
-    "parents": ("сначала нужна запись типа данных", "needs first a record of"),
-    "releases_key": ("освобождает своё место при", "gives its place free with"),
-    "clinical_parts": ("клинические части записи", "clinical parts of the record"),
-    "final": ("последнее значение", "last value"),
-    "expires": ("забывается по времени в поле", "is forgotten by the time in"),
-    "moved_from": ("прежняя запись названа в", "the record before is named in"),
-    "moved_to": ("новая запись названа в", "the next record is named in"),
-    "on_refused": ("при отказе", "when refused"),
-    "constants": ("всегда пишется", "is always written"),
-    "unknown": ("прочие поля", "other fields"),
-    "collection": ("коллекция в адресах", "collection in addresses"),
+_WORDS: Final[dict[str, Message]] = {
+    "at": EMPTY,
+    "or": _("also read under"),
+    "as": _("format"),
+    "writes": _("is written"),
+    "copies": _("is written to as well"),
+    "codes": _("values"),
+    "crosswalk": _("crosswalk"),
+    "required": _("required"),
+    "owner": _("whose value is taken"),
+    "style": _("how it changes"),
+    "order": _("order of values"),
+    "words": _("takes words, too"),
+    "empty": _("sign for no value"),
+    "row_key": _("what tells rows apart"),
+    "leader": _("follows the field"),
+    "ends": _("ends with"),
+    "last": _("the last row is also at"),
+    "source": _("is kept by"),
+    "key": _("what tells records apart"),
+    "creates": _("where records are made"),
+    "personal": _("for linked policies only"),
+    "patient": _("the policy number is in"),
+    "clinical": _("a conflict holds the whole record"),
+    "parents": _("needs first a record of"),
+    "releases_key": _("gives its place free with"),
+    "clinical_parts": _("clinical parts of the record"),
+    "final": _("last value"),
+    "expires": _("is forgotten by the time in"),
+    "moved_from": _("the record before is named in"),
+    "moved_to": _("the next record is named in"),
+    "on_refused": _("when refused"),
+    "constants": _("is always written"),
+    "unknown": _("other fields"),
+    "collection": _("collection in addresses"),
 }
 _NAMES_FIELDS: Final = ("leader", "row_key")
 _VALUES: Final = {
-    "True": ("да", "yes"), "False": ("нет", "no"), "None": ("нет", "none"), "person": ("решает оператор",
-    "an operator decides"),
-    "latest": ("последнее", "the latest"), "keep": ("сохраняются", "are kept"),
-    "replace": ("заменяется", "is replaced"), "forward": ("только вперёд", "forward only"),
-    "follows": ("вслед за другим полем", "after another field"), "grow": ("строки добавляются",
-    "rows are added"),
+    "True": _("yes"), "False": _("no"), "None": _("none"), "person": _("an operator decides"),
+    "latest": _("the latest"), "keep": _("are kept"),
+    "replace": _("is replaced"), "forward": _("forward only"),
+    "follows": _("after another field"), "grow": _("rows are added"),
 }  # fmt: skip
 OUTCOMES: Final = {
-    "unreadable": ("перестанет читаться", "becomes unreadable"),
-    "readable": ("станет читаться", "becomes readable"),
-    "value": ("читается иначе", "reads differently"),
-    "carry": ("будет передано", "will be transferred"),
-    "create": ("будет создано", "will be created"),
-    "put": ("будет записано", "will be written"),
-    "delete": ("будет удалено", "will be deleted"),
-    "conflict": ("станет конфликтом", "becomes a conflict"),
+    "unreadable": _("becomes unreadable"),
+    "readable": _("becomes readable"),
+    "value": _("reads differently"),
+    "carry": _("will be transferred"),
+    "create": _("will be created"),
+    "put": _("will be written"),
+    "delete": _("will be deleted"),
+    "conflict": _("becomes a conflict"),
 }
 
 
@@ -73,17 +73,11 @@ def changes_in_words(rules: Sequence[RuleChange], kind: Kind, lang: str) -> list
         by_field.setdefault(rule.field, []).append(rule)
     lines = []
     for field, changed in by_field.items():
-        title = (
-            kind.title_of(field.replace("[]", ""), lang)
-            if field
-            else kind.title_ru
-            if lang == "ru"
-            else kind.title_en
-        )
+        title = kind.title_of(field.replace("[]", ""), lang) if field else kind.title.text(lang)
         added, removed = (all(getattr(change, side) is None for change in changed) for side in ("was", "now"))
         places = [change for change in changed if change.word in SYSTEM_NAMES]
         if places and (added or removed):
-            new = ("новое поле", "a new field") if added else ("поля больше нет", "the field is gone")
+            new = _("a new field") if added else _("the field is gone")
             locations = [
                 f"{_say(SYSTEM_NAMES[change.word], lang)} {_place(change.now or change.was)}"
                 for change in places
@@ -96,7 +90,7 @@ def changes_in_words(rules: Sequence[RuleChange], kind: Kind, lang: str) -> list
 
 def outcome_in_words(outcome: str, kind: Kind, lang: str) -> str:
     """Describe an outcome. For example, `carry emias phone` becomes «ЕМИАС, Телефон: будет перенесено»."""
-    verb, _, rest = outcome.partition(" ")
+    verb, __, rest = outcome.partition(" ")
     names = [
         _say(SYSTEM_NAMES[name], lang) if name in SYSTEM_NAMES else kind.title_of(name, lang)
         for name in rest.split()
@@ -114,10 +108,10 @@ def _change(rule: RuleChange, kind: Kind, lang: str) -> str:
     word, *within = steps
     # Under other keywords, text that looks like a field name is a path in a system's record.
     titles = kind if not rule.field or word in _NAMES_FIELDS else None
-    parts += [label] if (label := _say(_WORDS.get(word, (word, word)), lang)) else []
+    parts += [label] if (label := _say(_WORDS.get(word, verbatim(word)), lang)) else []
     if within:
         names = [_name(item, titles, lang) for item in within]
-        parts[-1] += f" «{' · '.join(names)}»" if lang == "ru" else f" “{' · '.join(names)}”"
+        parts[-1] += " " + _("“{names}”").format(names=" · ".join(names)).text(lang)
     was, now = (_value(item, titles, lang) for item in (rule.was, rule.now))
     return f"{', '.join(parts)} {was} → {now}".strip()
 
@@ -130,15 +124,15 @@ def _code_change(rule: RuleChange, steps: list[str], lang: str) -> str:
     if len(steps) == 2 and rule.was is None and isinstance(rule.now, Mapping):
         shown = [f"{_say(name, lang)} «{_writes(rule.now[side])}»" for side, name in SYSTEM_NAMES.items()
                  if side in rule.now]  # fmt: skip
-        return f"{_say(('новый код', 'a new code'), lang)}: {' = '.join(shown)}"
+        return _("a new code: {values}").format(values=" = ".join(shown)).text(lang)
     if len(steps) < 3 or steps[2] not in SYSTEM_NAMES:
         return ""
     was, now = (_reads(value, in_list=steps[-1] == "reads") for value in (rule.was, rule.now))
     if not (added := [value for value in now if value not in was]) or not set(was) <= set(now):
         return ""
     values = ", ".join(f"«{value}»" for value in added)
-    means = _say(("значит то же, что", "means the same as"), lang)
-    same = f"«{was[0]}»" if steps[-1] != "reads" else _say((f"код {steps[1]}", f"the code {steps[1]}"), lang)
+    means = _say(_("means the same as"), lang)
+    same = f"«{was[0]}»" if steps[-1] != "reads" else _say(_("the code {step}").format(step=steps[1]), lang)
     return f"{_say(SYSTEM_NAMES[steps[2]], lang)} {values} {means} {same}"
 
 
@@ -174,5 +168,5 @@ def _name(text: str, kind: Kind | None, lang: str) -> str:
     return kind.title_of(text, lang) if kind else text
 
 
-def _say(words: tuple[str, str], lang: str) -> str:
-    return words[lang == "en"]
+def _say(words: Message, lang: str) -> str:
+    return words.text(lang)

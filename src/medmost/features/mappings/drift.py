@@ -26,6 +26,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.guards import missing_fields
 from medmost.sync.guards.held_fields import release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.translation import gettext as _
 
 
 async def show_drift(app: App, _: ShowDrift) -> Drifted:
@@ -122,8 +123,9 @@ async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:
         found = [finding for finding in drift.standing(tx) if finding.id in ids]
         for id_ in ids:
             if id_ not in {finding.id for finding in found}:
-                raise Fatal("MM-CLI-DRIFT", f"Находки {id_} нет: см. medmost mapping drift",
-                            f"there is no finding {id_}: see medmost mapping drift")  # fmt: skip
+                raise Fatal(
+                    "MM-CLI-DRIFT", _("there is no finding {id}: see medmost mapping drift").format(id=id_)
+                )
         work = UnitOfWork(tx, app.context, "drift.end")
         release_fields(work, found, actor)
         for finding in found:

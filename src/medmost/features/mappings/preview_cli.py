@@ -12,21 +12,23 @@ from medmost.domain.record import SYSTEM_NAMES
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import RecordTrial, TrialStep, reason
 from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 LONGEST_SHOWN = 300  # characters of a value in the table; the record below it is not truncated
 
 
 def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
-    source, target = (localized(*SYSTEM_NAMES[side]) for side in (trial.side, trial.side.other))
+    source, target = (localized(SYSTEM_NAMES[side]) for side in (trial.side, trial.side.other))
     table = Table(
         box=None, title=f"{mapping.rule.title.in_lang(lang())}: {source} → {target}", title_justify="left"
     )
     for column in (
-        localized("поле", "field"),
+        localized(_("field")),
         source,
-        localized("общий формат", "canonical"),
+        localized(_("canonical")),
         target,
-        localized("обратно", "back"),
+        localized(_("back")),
         "",
     ):
         table.add_column(column, overflow="fold")
@@ -36,7 +38,7 @@ def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
     out.print(table)
     problems = [(step, problem) for step in trial.steps for problem in step.problems]
     for step, problem in problems:
-        line = localized(f"строка {step.line}, ", f"line {step.line}, ") if step.line else ""
+        line = localized(_("line {line}, ").format(line=step.line)) if step.line else ""
         out.print(
             Text(
                 f"✗ {line}{problem.field} ({step.at or '*'}): {reason(problem, lang(), step.format_ru)}",
@@ -44,18 +46,18 @@ def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
             )
         )
     if trial.carried:
-        out.print(localized("Без изменений остаются: ", "Left unchanged: ") + ", ".join(trial.carried))
+        out.print(localized(_("Left unchanged: ")) + ", ".join(trial.carried))
     if problems:
-        print_localized(f"Полей с ошибками: {len(problems)}", f"Invalid fields: {len(problems)}")
+        print_localized(_("Invalid fields: {count}").format(count=len(problems)))
     out.print(f"{target}:")
     out.out(orjson.dumps(trial.other, option=orjson.OPT_INDENT_2).decode(), highlight=False)  # never wrapped
 
 
 def _cells(step: TrialStep) -> list[str | Text]:
     mark, style = ("✓", "green") if step.came_back and not step.problems else ("✗", "red")
-    note = localized(step.note_ru, step.note_en)
+    note = localized(Message(step.note_ru, step.note_en))
     cells = [
-        localized(step.title_ru, step.title_en),
+        localized(Message(step.title_ru, step.title_en)),
         _value(step.wire),
         _value(step.canonical),
         _value(step.other_wire),
@@ -73,6 +75,4 @@ def _value(value: Any) -> str:
     text = value if isinstance(value, str) else orjson.dumps(value).decode()
     if len(text) <= LONGEST_SHOWN:
         return text
-    return text[:LONGEST_SHOWN] + localized(
-        f"… (всего знаков: {len(text)})", f"… ({len(text)} characters in total)"
-    )
+    return text[:LONGEST_SHOWN] + localized(_("… ({count} characters in total)").format(count=len(text)))

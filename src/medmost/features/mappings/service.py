@@ -38,6 +38,7 @@ from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import remap
 from medmost.sync.engine.mapping_versions import approve
+from medmost.translation import gettext as _
 
 
 async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> list[KindDifference]:
@@ -96,7 +97,7 @@ def _kinds_of(folder: Path) -> Path:
         Fatal: `folder` is not a directory.
     """
     if not folder.is_dir():
-        raise Fatal("MM-CLI-FILE", f"{folder}: такой папки нет", f"{folder}: there is no such folder")
+        raise Fatal("MM-CLI-FILE", _("{directory}: there is no such folder").format(directory=folder))
     return folder / "kinds" if (folder / "kinds").is_dir() else folder
 
 
@@ -163,5 +164,5 @@ async def try_mapping(app: App, request: TryMapping) -> Tried:
     """
     mapping = app.context.mappings[resolve_kinds(app, request.kind)[0]]
     if request.side not in tuple(Side) or not isinstance(mapping, KindMapping):
-        raise Fatal("MM-CLI-SIDE", "Сторона — gosuslugi или emias", "a side is gosuslugi or emias")
+        raise Fatal("MM-CLI-SIDE", _("a side is gosuslugi or emias"))
     return trial_answer(try_record(mapping, Side(request.side), request.document, request.text))

@@ -26,6 +26,7 @@ from medmost.features.mappings.schemas import (
 from medmost.i18n.formatting import as_text
 from medmost.i18n.labels import Choices, Label
 from medmost.operations.results import Tried
+from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, paginate
 from medmost.web.rendering import render_screen
@@ -108,7 +109,7 @@ async def mapping_amend(request: WebRequest, ports: Ports, kind: FromPath[str]) 
     if is_code and not means:
         return Redirect("/waiting?state=invalid&said=code_none", status_code=303)
     if side not in tuple(Side):
-        raise Fatal("MM-CLI-SIDE", "Сторона — gosuslugi или emias", "a side is gosuslugi or emias")
+        raise Fatal("MM-CLI-SIDE", _("a side is gosuslugi or emias"))
     operation = AmendMapping(
         kind=kind, field=field, side=side, value=value, means=means, after=after, format="format" in form
     )
@@ -149,7 +150,5 @@ def _document(text: str) -> Any:
         return orjson.loads(text)
     except orjson.JSONDecodeError as error:
         raise Fatal(
-            "MM-CLI-FILE",
-            f"строка {error.lineno}: это не запись в JSON",
-            f"line {error.lineno}: this is no JSON record",
+            "MM-CLI-FILE", _("line {line}: this is no JSON record").format(line=error.lineno)
         ) from error

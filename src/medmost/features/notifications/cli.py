@@ -13,6 +13,7 @@ from medmost.terminal.execute import act, ask
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.translation import gettext as _
 
 app = typer.Typer()
 
@@ -44,34 +45,23 @@ def ack(config: Config = None, json: Json = False) -> None:
 def print_test_results(rows: list[dict[str, Any]]) -> None:
     """Print whether each address accepted the test notification."""
     if not rows:
-        print_localized(
-            "Получатели не настроены: задайте contacts.people в medmost.toml",
-            "No recipients: set contacts.people in medmost.toml",
-        )
+        print_localized(_("No recipients: set contacts.people in medmost.toml"))
     for row in rows:
-        outcome = (
-            (localized("доставлено", "delivered"), "")
-            if row["taken"]
-            else (localized("не доставлено", "not delivered"), "red")
-        )
+        outcome = (localized(_("delivered")), "") if row["taken"] else (localized(_("not delivered")), "red")
         out.print(Text.assemble(f"{row['name']}  {row['channel']}  ", outcome))
 
 
 def print_incidents(rows: list[dict[str, Any]]) -> None:
     """Print the open incidents as a table."""
     if not rows:
-        print_localized("Открытых инцидентов нет", "No open incidents")
+        print_localized(_("No open incidents"))
         return
     incident_table = table(
-        localized("с", "since"), localized("событие", "event"), localized("где", "where"), translate("State")
+        localized(_("since")), localized(_("event")), localized(_("where")), translate("State")
     )
     for row in rows:
         event = EVENT_LABELS[lang()].get(row["event"], row["event"])
         location = " · ".join(display_name(name) for name in (row["system"], row["kind"]) if name)
-        state = (
-            localized("подтверждён", "acknowledged")
-            if row["acknowledged"]
-            else localized("не подтверждён", "unacknowledged")
-        )
+        state = localized(_("acknowledged")) if row["acknowledged"] else localized(_("unacknowledged"))
         incident_table.add_row(at(row["since"]), f"{event} {row['code']}".strip(), location, state)
     out.print(incident_table)

@@ -43,9 +43,7 @@ def create_notifier(config: Config, database: Database, context: Context) -> Not
         lang=config.notices.lang,
         night=config.notices.night,
         load_preferences=lambda: database.read(lambda tx: silences.read(tx, context.cipher)),
-        titles={
-            name: (mapping.kind.title_ru, mapping.kind.title_en) for name, mapping in context.mappings.items()
-        },
+        titles={name: mapping.kind.title for name, mapping in context.mappings.items()},
         ways=config.notices.ways,
         ca=config.notices.ca,
         destinations=Destinations(

@@ -41,6 +41,8 @@ from medmost.features.notifications.silences import ConsoleContact, Silence
 from medmost.logging import mask_user_text
 from medmost.store import settings
 from medmost.store.transaction import Transaction
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 MAX_SILENCE_MINUTES: Final = 7 * 24 * 60  # minutes
 
@@ -135,9 +137,10 @@ async def remove_contact(app: App, request: RemoveContact) -> dict[str, str]:
         if not contacts.remove(tx, name):
             raise Fatal(
                 "MM-NTF-NOBODY",
-                f"В веб-консоли нет такого получателя: {name}; остальные записаны в contacts.people",
-                "no contact with this name was added in the console: "
-                f"{name}; other contacts are defined in contacts.people",
+                _(
+                    "no contact with this name was added in the console: {name}; "
+                    "other contacts are defined in contacts.people"
+                ).format(name=name),
             )
         append_journal_entry(tx, app, {"act": "contact.remove", "actor": request.actor, "contact": name})
 
@@ -154,16 +157,13 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
     """
     group, system, kind, now = request.group, request.system, request.kind, _now(app)
     if not 0 < request.minutes <= MAX_SILENCE_MINUTES:
-        raise Fatal(
-            "MM-NTF-SILENCE",
-            "Пауза длится от минуты до 7 суток",
-            "a silence must last from 1 minute to 7 days",
-        )
+        raise Fatal("MM-NTF-SILENCE", _("a silence must last from 1 minute to 7 days"))
     if group not in ("", *EVENTS) or system not in ("", *Side):
         raise Fatal(
             "MM-NTF-SILENCE",
-            f"Пауза — для события из списка ({', '.join(EVENTS)}) и системы gosuslugi или emias",
-            f"the event must be one of {', '.join(EVENTS)}, and the system gosuslugi or emias",
+            _("the event must be one of {events}, and the system gosuslugi or emias").format(
+                events=", ".join(EVENTS)
+            ),
         )
     resolve_kinds(app, kind or None)
     until, reason = now + timedelta(minutes=request.minutes), mask_user_text(request.reason[:500])
@@ -188,11 +188,7 @@ async def end_silence(app: App, request: EndSilence) -> dict[str, int]:
 
     def write(tx: Transaction) -> None:
         if not silences.remove_silence(tx, request.place, _now(app)):
-            raise Fatal(
-                "MM-NTF-NOSILENCE",
-                "Такой паузы нет или она кончилась",
-                "this silence does not exist or has already ended",
-            )
+            raise Fatal("MM-NTF-NOSILENCE", _("this silence does not exist or has already ended"))
         append_journal_entry(tx, app, {"act": "silence.end", "actor": request.actor})
 
     await app.database.write(write)
@@ -205,15 +201,13 @@ def check_hosts(app: App) -> list[CheckFinding]:
     if app.config.notices.hosts is not None or app.config.environment.name != "production":
         return []
     return [
-        CheckFinding(
+        CheckFinding.create(
             code="MM-CHECK-HOSTS",
             severity="warning",
             system="",
             kind="",
-            ru="уведомления из веб-консоли могут уходить на любой адрес интернета",
-            en="contacts added in the console can send notifications to any internet host",
-            todo_ru="перечислите узлы, куда они уходят: notices.hosts",
-            todo_en="list the allowed hosts in notices.hosts",
+            message=_("contacts added in the console can send notifications to any internet host"),
+            todo=_("list the allowed hosts in notices.hosts"),
         )
     ]
 
@@ -223,10 +217,10 @@ async def _check_destination(app: App, url: str) -> None:
         await asyncio.to_thread(app.notifier.destinations.check, url)
     except Forbidden as error:
         raise _contact_error(
-            f"настройки не разрешают уведомлениям уходить на {error.host}. Кто ведёт настройки, может "
-            "добавить этот узел в notices.hosts",
-            f"the settings do not allow notifications to {error.host}. An administrator can add this "
-            "host to notices.hosts",
+            _(
+                "the settings do not allow notifications to {host}. An administrator can add this host to "
+                "notices.hosts"
+            ).format(host=error.host)
         ) from error
 
 
@@ -241,35 +235,30 @@ def _validate_contact(app: App, request: SaveContact) -> ConsoleContact:
     try:
         person = msgspec.convert(fields | {"checked": True}, ConsoleContact, strict=False)
     except msgspec.ValidationError as error:
-        raise _contact_error(str(error), str(error)) from error
+        raise _contact_error(verbatim(str(error))) from error
     if any(contact.name == person.name for contact in app.config.contacts.people):
-        raise _contact_error(
-            "это имя записано в contacts.people", "this name is already defined in contacts.people", "name"
-        )
+        raise _contact_error(_("this name is already defined in contacts.people"), "name")
     if invalid_url := next((url for url in person.urls if not is_valid_url(url)), None):
         scheme = invalid_url.partition("://")[0][:20]
         raise _contact_error(
-            f"адрес «{scheme}…» не годится: нужны адреса Apprise, например mailtos://…",
-            f"`{scheme}…` cannot be used: enter an Apprise URL such as mailtos://…",
+            _("`{scheme}…` cannot be used: enter an Apprise URL such as mailtos://…").format(scheme=scheme),
             "urls",
         )
     if not with_method_urls(person, app.config.notices.ways).urls:
         raise _contact_error(
-            "укажите, куда писать: почту, Telegram, телефон или другой адрес",
-            "enter an email address, a Telegram chat, a phone number or another address",
+            _("enter an email address, a Telegram chat, a phone number or another address"),
             next(iter(app.config.notices.ways), "urls"),
         )
     if any(parse(window) is None for window in person.duty) or person.after < 0:
         raise _contact_error(
-            "дежурство пишется «ежедневно 08:00-20:00», в настройках «daily 08:00-20:00»",
-            "duty hours must have the format `daily 08:00-20:00`",
+            _("duty hours must have the format `daily 08:00-20:00`"),
             "duty",
         )
     allowed = (set(EVENTS), set(app.context.mappings), {side.value for side in Side})
     for selected, valid_values in zip((person.events, person.kinds, person.systems), allowed, strict=True):
         if set(selected or ()) - valid_values:
             names = ", ".join(sorted(valid_values))
-            raise _contact_error(f"есть только: {names}", f"the allowed values are: {names}")
+            raise _contact_error(_("the allowed values are: {names}").format(names=names))
     return person
 
 
@@ -282,23 +271,23 @@ def _parse_contact_methods(app: App, request: SaveContact) -> dict[str, str]:
             continue
         if method not in app.config.notices.ways:
             raise _contact_error(
-                f"в настройках нет notices.{method}: пока не задано, как туда отправлять",
-                f"notices.{method} is not configured, so this contact method cannot be used",
+                _("notices.{method} is not configured, so this contact method cannot be used").format(
+                    method=method
+                ),
                 method,
             )
         try:
             addresses[method] = ADDRESS_PARSERS[method](text)
         except InvalidAddress as error:
-            raise _contact_error(error.ru, error.en, method) from error
+            raise _contact_error(Message.of(error), method) from error
     return addresses
 
 
-def _contact_error(ru: str, en: str, field: str | None = None) -> Refused:
+def _contact_error(message: Message, field: str | None = None) -> Refused:
     """Build the validation error for a contact. `field` is the name of the invalid field."""
     return Refused(
         "MM-NTF-CONTACT",
-        f"Получатель уведомлений: {ru}",
-        f"invalid notification contact: {en}",
+        _("invalid notification contact: {reason}").format(reason=message),
         field=field,
     )
 

@@ -20,6 +20,7 @@ from medmost.features.notifications import store as contacts
 from medmost.features.notifications.state import Notification
 from medmost.store import settings
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 ACKNOWLEDGED: Final = "notices.acknowledged"
 SILENCES: Final = "notices.silences"
@@ -99,9 +100,7 @@ def add_silence(tx: Transaction, silence: Silence, now: datetime) -> None:
     """
     active = [existing for existing in silences(tx) if existing.until > now]
     if len(active) >= MAX_SILENCES:
-        raise Fatal(
-            "MM-NTF-SILENCES", "Слишком много пауз: снимите лишние", "too many silences: end some of them"
-        )
+        raise Fatal("MM-NTF-SILENCES", _("too many silences: end some of them"))
     _save_silences(tx, [*active, silence])
 
 

@@ -51,7 +51,7 @@ def render_notification(
         "kind": kind_name(event.object_kind, lang, titles) if event.object_kind else every_kind,
         "code": mask(event.code or "–"),
         "cert": expiry.text(lang),
-        "drift": DRIFTS.get(event.code or "", DRIFTS["MM-DRIFT-LOST"])[lang == "en"],
+        "drift": DRIFTS.get(event.code or "", DRIFTS["MM-DRIFT-LOST"]).text(lang),
         "count": count,
         "place": f"{system_name(event.system, lang)}: " if event.system else "",
         "why": reason.text(lang),

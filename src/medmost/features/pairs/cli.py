@@ -17,6 +17,7 @@ from medmost.terminal.execute import act, ask
 from medmost.terminal.formatting import at, kind_label, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, pair_id
 from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.translation import gettext as _
 
 MAX_CARDS: Final = 3
 """The maximum number of records that are printed in full. More are printed as a summary table."""
@@ -25,11 +26,10 @@ MAX_CARDS: Final = 3
 def print_review_list(rows: list[dict[str, Any]]) -> None:
     """Print the records that need review, with their invalid fields."""
     if not rows:
-        print_localized("Записей, требующих проверки, нет", "No records need review")
+        print_localized(_("No records need review"))
         return
     out.print(pairs_table(rows))
-    ru = "Подробнее: medmost pairs show ID; проверить повторно: medmost pairs release --pair ID"
-    print_localized(ru, "Details: medmost pairs show ID; to check again: medmost pairs release --pair ID")
+    print_localized(_("Details: medmost pairs show ID; to check again: medmost pairs release --pair ID"))
 
 
 def pairs_table(rows: list[dict[str, Any]]) -> Table:
@@ -58,7 +58,7 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
 
     if len(cards) > MAX_CARDS:
         out.print(_summary_table(cards))
-        print_localized("Подробнее: medmost pairs show ID", "Details: medmost pairs show ID")
+        print_localized(_("Details: medmost pairs show ID"))
         return
 
     def title(card: dict[str, Any], field: str) -> str:
@@ -77,14 +77,11 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
         for side, names in SYSTEM_NAMES.items():
             side_state = card["sides"][side]
             version = (
-                localized(f"версия {side_state['version']}", f"version {side_state['version']}")
+                localized(_("version {version}").format(version=side_state["version"]))
                 if side_state["ref"]
                 else "–"
             )
-            out.print(
-                f"  {localized(*names)}: "
-                f"{side_state['ref'] or localized('нет записи', 'no record')}, {version}"
-            )
+            out.print(f"  {localized(names)}: {side_state['ref'] or localized(_('no record'))}, {version}")
             for problem in (problem for problem in card["unfit"] if problem["side"] == side):
                 reason = unfit_reason(problem["reason"], problem["allowed"], lang())
                 value_text = unfit_value(problem.get("value")) or found_in(problem["value_class"], lang())
@@ -103,18 +100,13 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
             out.print(f"  {row['status']}, {when}: {channel}")
         for delivery in card["deliveries"]:
             reason = f": {delivery['why'][lang()]}" if delivery["reason"] else ""
-            next_at = localized(
-                f"следующая попытка {at(delivery['next'])}", f"next attempt {at(delivery['next'])}"
-            )
-            out.print(f"  → {localized(*SYSTEM_NAMES[delivery['side']])}{reason}; {next_at}")
+            next_at = localized(_("next attempt {next}").format(next=at(delivery["next"])))
+            out.print(f"  → {localized(SYSTEM_NAMES[delivery['side']])}{reason}; {next_at}")
         for field in card["conflicts"]:
             name = title(card, field)
-            print_localized(f"  конфликт: {name}", f"  conflict: {name}", style="yellow")
+            print_localized(_("  conflict: {name}").format(name=name), style="yellow")
         entry_count = len(card["story"])
-        print_localized(
-            f"  событий в журнале: {entry_count} (--json)",
-            f"  audit log entries: {entry_count} (--json)",
-        )
+        print_localized(_("  audit log entries: {entry_count} (--json)").format(entry_count=entry_count))
 
 
 def _summary_table(cards: list[dict[str, Any]]) -> Table:
@@ -186,5 +178,5 @@ def pairs_release(
     Exit with 1 if it still needs review.
     """
     if pair is None and (kind is None or key is None):
-        raise typer.BadParameter(localized("нужны ТИП и КЛЮЧ или --pair", "specify KIND and KEY, or --pair"))
+        raise typer.BadParameter(localized(_("specify KIND and KEY, or --pair")))
     act(config, ReleasePair(kind=kind, key=key, pair=pair), json)

@@ -16,6 +16,7 @@ from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.store.records import pairs, patients, refs
 from medmost.store.records.links import patient_index
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 _MASKED_KEY_STATES: Final = (*MANUAL_REVIEW_STATES, PairState.CONFLICT, PairState.FOREIGN, PairState.BEHIND)
 """The states in which lists identify records by a masked key."""
@@ -40,10 +41,10 @@ def find_pair_ids(tx: Transaction, app: App, name: str) -> list[int]:
         if not matches:
             raise Fatal(
                 "MM-CLI-SEARCH",
-                "Ищут по номеру полиса (16 цифр, у временного свидетельства 9), СНИЛС (11, последние две "
-                "контрольные) или номеру записи в одной из систем; такой записи нет",
-                "there is no such record; search by policy number (16 digits, or 9 for a temporary "
-                "certificate), SNILS (11 digits, including 2 check digits) or record ID in either system",
+                _(
+                    "there is no such record; search by policy number (16 digits, or 9 for a temporary "
+                    "certificate), SNILS (11 digits, including 2 check digits) or record ID in either system"
+                ),
             )
         return matches
     patient_indexes = (

@@ -69,6 +69,7 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.channels import EXCHANGE
 from medmost.systems.http.limits import request_purpose
+from medmost.translation import gettext as _
 
 DEFAULT_PAGE_SIZE = 200
 
@@ -93,13 +94,10 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
         if not held and suspended.withheld_ids(tx, app, [kind.name]).intersection(ids):
             raise Fatal(
                 "MM-CLI-NOTHELD",
-                "Запись ждёт проверки подключения полиса: подтвердите или отзовите подключение",
-                "the record waits for a review of the patient's link: confirm or revoke the link",
+                _("the record waits for a review of the patient's link: confirm or revoke the link"),
             )
         if not held:
-            raise Fatal(
-                "MM-CLI-NOTHELD", "Среди пар с этим ключом нет задержанных", "no pair with this key is held"
-            )
+            raise Fatal("MM-CLI-NOTHELD", _("no pair with this key is held"))
         for row in held:
             check_not_assigned_to_other(tx, app, row.pair.id, request)
         _reject_duplicates(rows)
@@ -196,7 +194,7 @@ async def show_pairs(app: App, request: ShowPairs) -> list[PairCard]:
         Fatal: MM-CLI-NOPAIR if no pair matches.
     """
     if request.key:
-        _, ids = await _resolve_pairs(app, request)
+        __, ids = await _resolve_pairs(app, request)
     else:
         ids = await app.database.read(lambda tx: find_pair_ids(tx, app, request.kind))
 
@@ -208,7 +206,7 @@ async def show_pairs(app: App, request: ShowPairs) -> list[PairCard]:
 
     cards = await app.database.read(read)
     if not cards:
-        raise Fatal("MM-CLI-NOPAIR", "Такой записи нет среди пар", "there is no pair with this key")
+        raise Fatal("MM-CLI-NOPAIR", _("there is no pair with this key"))
     return cards
 
 
@@ -293,7 +291,7 @@ def _card_side(state: SideState, include_values: bool) -> CardSide:
 
 
 def _delivery(row: deliveries.Delivery) -> PairDelivery:
-    ru, en = explain(row.reason)
+    message = explain(row.reason)
     return PairDelivery(
         side=row.side,
         state=row.state,
@@ -301,7 +299,7 @@ def _delivery(row: deliveries.Delivery) -> PairDelivery:
         since=row.first_at,
         next=row.not_before,
         reason=row.reason,
-        why={"ru": ru, "en": en},
+        why=message.as_dict(),
         correlation=row.correlation,
     )
 
@@ -309,7 +307,7 @@ def _delivery(row: deliveries.Delivery) -> PairDelivery:
 def _get_pair(tx: Transaction, app: App, id_: int) -> PairRow:
     row = pairs.by_ids(tx, app.context.cipher, [id_]).get(id_)
     if row is None:
-        raise Fatal("MM-CLI-NOPAIR", f"Пары {id_} нет", f"there is no pair {id_}")
+        raise Fatal("MM-CLI-NOPAIR", _("there is no pair {id}").format(id=id_))
     return row
 
 
@@ -375,6 +373,7 @@ def _reject_duplicates(rows: list[PairRow]) -> None:
         systems = ", ".join(duplicated_sides)
         raise Fatal(
             "MM-CLI-TWINS",
-            f"Записей на это место по-прежнему несколько ({systems}): сначала уберите лишнюю в самой системе",
-            f"duplicate records still exist ({systems}): delete the extra record in that system first",
+            _(
+                "duplicate records still exist ({systems}): delete the extra record in that system first"
+            ).format(systems=systems),
         )

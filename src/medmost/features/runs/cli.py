@@ -12,6 +12,7 @@ from medmost.terminal.execute import act, ask
 from medmost.terminal.formatting import at, format_counts, table, translate
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.translation import gettext as _
 
 app = typer.Typer()
 
@@ -56,16 +57,16 @@ def sign(
 def print_runs(rows: list[dict[str, Any]]) -> None:
     """Print a table of audits, plans or migrations, newest first."""
     if not rows:
-        print_localized("Запусков ещё не было", "No runs yet")
+        print_localized(_("No runs yet"))
         return
-    run_table = table("ID", localized("начало", "started"), translate("State"), translate("Result"))
+    run_table = table("ID", localized(_("started")), translate("State"), translate("Result"))
     for run in rows:
         state = RUN_STATE_LABELS[lang()].get(run["state"], run["state"])
         if run["stands_still"]:
             state += f", {translate('stalled')}"
         counts = {name: value for name, value in run["summary"].items() if name in TOTAL_LABELS[lang()]}
         eta = run["progress"]["eta_seconds"] if run["state"] == "running" else None
-        remaining = "" if eta is None else localized(f"ещё {eta} с", f"{eta} s left")
+        remaining = "" if eta is None else localized(_("{eta} s left").format(eta=eta))
         run_table.add_row(
             str(run["id"]),
             at(run["started_at"] or run["asked_at"]),
@@ -78,10 +79,10 @@ def print_runs(rows: list[dict[str, Any]]) -> None:
 def print_run(run: dict[str, Any]) -> None:
     """Print a run's result, who started it and who signed it off."""
     print_runs([run])
-    print_localized(f"Запустил: {run['actor']}", f"Started by: {run['actor']}")
+    print_localized(_("Started by: {actor}").format(actor=run["actor"]))
     if run["signed_by"]:
         signature = f"{run['signed_by']}, {at(run['signed_at'])}"
-        print_localized(f"Утвердил: {signature}", f"Signed off by: {signature}")
+        print_localized(_("Signed off by: {signature}").format(signature=signature))
     if run["report"] is not None:
         command = f"medmost runs show {run['what']} {run['id']} --json"
-        print_localized(f"Полный отчёт: {command}", f"Full report: {command}")
+        print_localized(_("Full report: {command}").format(command=command))

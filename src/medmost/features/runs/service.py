@@ -30,6 +30,7 @@ from medmost.features.runs.schemas import (
 )
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 MAX_LISTED_RUNS = 500
 
@@ -109,9 +110,12 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
         if run is None or run.what != what:
             raise _not_found_error(id_)
         if run.state != "done" or run.signed_at is not None:
-            ru = f"Прогон {id_} уже подписан" if run.signed_at else f"Прогон {id_} не дошёл до конца"
-            en = f"run {id_} is already signed" if run.signed_at else f"run {id_} has not completed"
-            raise Fatal("MM-RUN-SIGN", ru, en)
+            message = (
+                _("run {id} is already signed").format(id=id_)
+                if run.signed_at
+                else _("run {id} has not completed").format(id=id_)
+            )
+            raise Fatal("MM-RUN-SIGN", message)
         signed_content = orjson.dumps([run.summary, runs.report(tx, id_)], option=orjson.OPT_SORT_KEYS)
         digest, now = hashlib.sha256(signed_content).hexdigest(), app.context.clock.now()
         runs.sign(tx, id_, by, now)
@@ -123,7 +127,7 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
 
 
 def _not_found_error(id_: int) -> Fatal:
-    return Fatal("MM-RUN-NONE", f"Такого прогона нет: {id_}", f"no such run: {id_}")
+    return Fatal("MM-RUN-NONE", _("no such run: {id}").format(id=id_))
 
 
 def _response_fields(run: runs.Run, now: float) -> dict[str, Any]:
@@ -143,4 +147,4 @@ def _parse_run_type(name: str) -> runs.RunType:
     for what in get_args(runs.RunType):
         if name == what:
             return cast(runs.RunType, what)
-    raise Fatal("MM-CLI-RUN", f"Нет таких прогонов: {name}", f"unknown run type: {name}")
+    raise Fatal("MM-CLI-RUN", _("unknown run type: {name}").format(name=name))

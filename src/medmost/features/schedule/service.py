@@ -27,6 +27,7 @@ from medmost.store.records import cursors, inbox
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import live_settings
 from medmost.sync.engine.live_settings import Change
+from medmost.translation import gettext as _
 
 
 async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
@@ -120,11 +121,7 @@ async def reset_limits(app: App, request: ResetLimits) -> dict[str, str]:
 
     def write(tx: Transaction) -> None:
         if not live_settings.store_override(tx, request.place, None):
-            raise Fatal(
-                "MM-LIMIT-NONE",
-                "Этот предел не меняли: возвращать нечего",
-                "this limit was not changed: nothing to reset",
-            )
+            raise Fatal("MM-LIMIT-NONE", _("this limit was not changed: nothing to reset"))
         append_journal_entry(tx, app, {"act": "limits.reset", "place": request.place, "actor": request.actor})
 
     await app.database.write(write)

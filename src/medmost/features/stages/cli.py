@@ -12,6 +12,8 @@ from medmost.terminal.execute import ask
 from medmost.terminal.formatting import at, display_name, stage, table, translate
 from medmost.terminal.options import Config, Json, KindArgument
 from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 app = typer.Typer()
 
@@ -62,8 +64,9 @@ def print_stage_change(result: dict[str, str]) -> None:
     if proposed := result.get("proposed"):
         target, command = f"{stage(proposed)} ({proposed})", result["next"]
         print_localized(
-            f"Предложен этап: {target}. Другой пользователь должен выполнить: {command}",
-            f"Proposed stage: {target}. Another user must run: {command}",
+            _("Proposed stage: {target}. Another user must run: {command}").format(
+                target=target, command=command
+            )
         )
 
 
@@ -71,16 +74,9 @@ def print_gates(gates: list[dict[str, Any]]) -> None:
     """Print the promotion criteria of each kind that is on trial."""
     on_trial = [gate for gate in gates if gate["trial"]]
     if not on_trial:
-        print_localized(
-            "Ни один тип данных не проходит испытания: medmost stage set ТИП double-entry (или shadow)",
-            "No data type is on trial: medmost stage set TYPE double-entry (or shadow)",
-        )
+        print_localized(_("No data type is on trial: medmost stage set TYPE double-entry (or shadow)"))
     for gate in on_trial:
-        verdict = (
-            localized("переход возможен", "criteria met")
-            if gate["open"]
-            else localized("переход пока невозможен", "criteria not met")
-        )
+        verdict = localized(_("criteria met")) if gate["open"] else localized(_("criteria not met"))
         since = at(gate["trial"]["since"])
         color = "green" if gate["open"] else "red"
         out.print(
@@ -90,17 +86,16 @@ def print_gates(gates: list[dict[str, Any]]) -> None:
             end=" ",
         )
         print_localized(
-            f"(сравнений {gate['trial']['compared']} с {since})",
-            f"({gate['trial']['compared']} comparisons since {since})",
+            _("({compared} comparisons since {since})").format(
+                compared=gate["trial"]["compared"], since=since
+            )
         )
         for condition in gate["conditions"]:
             symbol = ("✓", "green") if condition["holds"] else ("✗", "red")
             remaining = (
                 f" (+{condition['lacking']})" if condition["lacking"] and not condition["holds"] else ""
             )
-            out.print(
-                Text.assemble("  ", symbol, f" {localized(condition['ru'], condition['en'])}{remaining}")
-            )
+            out.print(Text.assemble("  ", symbol, f" {localized(Message.from_dict(condition))}{remaining}"))
         if gate["documents"]:
             _print_documents(gate["documents"])
         for warning in gate["warnings"]:
@@ -112,8 +107,9 @@ def _print_documents(planned: dict[str, Any]) -> None:
     """Print how many planned documents are complete, and which data the others are missing."""
     complete, incomplete = planned["whole"], planned["lacking"]
     print_localized(
-        f"  Документов готово {complete}, не хватает данных у {incomplete}",
-        f"  Documents: {complete} ready, {incomplete} have missing data",
+        _("  Documents: {complete} ready, {incomplete} have missing data").format(
+            complete=complete, incomplete=incomplete
+        )
     )
     for row in planned["lacks"]:
         out.print(f"    {row['records']}: {row[lang()]}")
@@ -124,19 +120,16 @@ def _print_forecast(gate: dict[str, Any]) -> None:
     kind, next_stage = gate["kind"], gate["next"]
     if gate["open"] and next_stage:
         print_localized(
-            f"  Далее: medmost stage set {kind} {next_stage}",
-            f"  Next: medmost stage set {kind} {next_stage}",
+            _("  Next: medmost stage set {kind} {next_stage}").format(kind=kind, next_stage=next_stage)
         )
     elif not gate["open"] and gate["forecast_days"] is not None:
         days = gate["forecast_days"]
         print_localized(
-            f"  При текущем темпе критерии будут выполнены через {days:.3g} дн.",
-            f"  At the current rate, the criteria will be met in {days:.3g} days",
+            _("  At the current rate, the criteria will be met in {days:.3g} days").format(days=days)
         )
     if gate["trial"]["settings_changed"]:
         print_localized(
-            "  Настройки критериев изменились. Они вступят в силу с начала следующего испытания",
-            "  The criteria settings have changed. They take effect when the next trial starts",
+            _("  The criteria settings have changed. They take effect when the next trial starts")
         )
 
 

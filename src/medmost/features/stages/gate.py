@@ -31,6 +31,8 @@ from medmost.store.controls.trials import Trial
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 DAY = 86400.0
 Refs = dict[str, str | None]
@@ -159,9 +161,11 @@ def look(tx: Transaction, context: Context, gate: Gate, kind: str) -> stages.Gat
 
 
 def _describe_condition(condition: Condition) -> stages.GateCondition:
-    ru, en = format_condition(condition)
+    message = format_condition(condition)
     value = condition.present if math.isfinite(condition.present) else None
-    return stages.GateCondition(**msgspec.structs.asdict(condition) | {"present": value}, ru=ru, en=en)
+    return stages.GateCondition(
+        **msgspec.structs.asdict(condition) | {"present": value}, ru=message.ru, en=message.en
+    )
 
 
 # ---------------------------------------------------------------- the last audit
@@ -202,47 +206,34 @@ def _count_unexplained(tx: Transaction, trial: Trial) -> int | None:
 
 
 # ---------------------------------------------------------------- formatting
-_CRITERION_LABELS: Final[dict[CriterionName, tuple[str, str]]] = {
-    "never": (
-        "сравнений без единого недопустимого события (чужой пациент, дубль, потеря)",
-        "comparisons without a single never-event (another patient, a double, a loss)",
-    ),
-    "fidelity": (
-        "доказательство (e-value), что ошибок medmost почти нет",
-        "evidence (e-value) that medmost hardly ever errs",
-    ),
-    "fields": ("верхняя граница доли ошибок в поле", "upper bound of the error rate of the field"),
-    "people": (
-        "вероятность, что medmost ошибается не реже сотрудников при ручном вводе",
-        "probability that medmost makes errors at least as often as manual entry",
-    ),
-    "cover": ("сравнений этой операции", "comparisons of this operation"),
-    "duration": ("дней с начала счёта", "days since the counting began"),
-    "step": ("дней на нынешней доле", "days in the present share"),
-    "outages": ("пережитых перерывов этой системы", "outages of this system lived through"),
-    "freshness": ("секунд от ввода до чтения", "seconds from an entry to our reading it"),
-    "conflicts": ("конфликтов ожидают решения дольше срока", "conflicts that are overdue for review"),
-    "audit": (
-        "необъяснённых различий в последней сверке (medmost audit)",
-        "unexplained differences in the last audit (medmost audit)",
-    ),
+_CRITERION_LABELS: Final[dict[CriterionName, Message]] = {
+    "never": _("comparisons without a single never-event (another patient, a double, a loss)"),
+    "fidelity": _("evidence (e-value) that medmost hardly ever errs"),
+    "fields": _("upper bound of the error rate of the field"),
+    "people": _("probability that medmost makes errors at least as often as manual entry"),
+    "cover": _("comparisons of this operation"),
+    "duration": _("days since the counting began"),
+    "step": _("days in the present share"),
+    "outages": _("outages of this system lived through"),
+    "freshness": _("seconds from an entry to our reading it"),
+    "conflicts": _("conflicts that are overdue for review"),
+    "audit": _("unexplained differences in the last audit (medmost audit)"),
 }
 _MINIMUM_CRITERIA: Final = ("never", "fidelity", "cover", "duration", "step", "outages")
 
 
-def format_condition(condition: Condition) -> tuple[str, str]:
+def format_condition(condition: Condition) -> Message:
     """Describe a criterion in Russian and English, with its threshold and current value."""
-    ru, en = _CRITERION_LABELS[condition.name]
+    message = _CRITERION_LABELS[condition.name]
     prefix = f"{condition.subject}: " if condition.subject else ""
     is_minimum = condition.name in _MINIMUM_CRITERIA and not (
         condition.name == "never" and condition.threshold == 0
     )
     sign = "≥" if is_minimum else "≤"
     unknown = not math.isfinite(condition.present)
-    value_ru, value_en = ("не измерено", "not measured") if unknown else (number(condition.present),) * 2
-    return (
-        f"{prefix}{ru} {sign} {number(condition.threshold)}: {value_ru}",
-        f"{prefix}{en} {sign} {number(condition.threshold)}: {value_en}",
+    value = _("not measured") if unknown else verbatim(number(condition.present))
+    return verbatim("{prefix}{reason} {sign} {threshold}: {value}").format(
+        prefix=prefix, reason=message, sign=sign, threshold=number(condition.threshold), value=value
     )
 
 

@@ -11,6 +11,7 @@ from medmost.features.stages.schemas import SetPause
 from medmost.logging import mask_user_text
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 MAX_REASON_LENGTH = 500
 
@@ -29,11 +30,7 @@ async def set_pause(app: App, request: SetPause) -> dict[str, list[str]]:
     kinds = [] if target in tuple(Side) else resolve_kinds(app, target)
     reason = mask_user_text(request.reason.strip()[:MAX_REASON_LENGTH])
     if minutes is not None and not 1 <= minutes <= MAX_PAUSE_MINUTES:
-        raise Fatal(
-            "MM-PAUSE-END",
-            "Пауза длится от минуты до 30 суток",
-            "a pause must last between 1 minute and 30 days",
-        )
+        raise Fatal("MM-PAUSE-END", _("a pause must last between 1 minute and 30 days"))
     until = now + minutes * 60 if minutes is not None else None
 
     def write(tx: Transaction) -> None:

@@ -25,6 +25,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.guards import brakes as brake_checks
 from medmost.sync.guards.brakes import THRESHOLD_CODES
 from medmost.sync.pairs.context import Context
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 ROLLBACK_CODE = "MM-GATE-BACK"
 """The code of the notification for an automatic rollback. It is resolved when a user changes the stage."""
@@ -74,16 +76,13 @@ def approve(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str
     """
     proposal = trials.proposals(tx).get(kind)
     if proposal is None:
-        raise Fatal(
-            "MM-STAGE-NONE",
-            f"Для типа данных {kind} ничего не предложено",
-            f"no stage change has been proposed for {kind}",
-        )
+        raise Fatal("MM-STAGE-NONE", _("no stage change has been proposed for {kind}").format(kind=kind))
     if proposal.proposed_by == actor:
         raise Fatal(
             "MM-STAGE-SAME",
-            f"Предложение создал тот же пользователь ({actor}): утвердить должен другой",
-            f"the same user ({actor}) proposed this stage; a different user must approve it",
+            _("the same user ({actor}) proposed this stage; a different user must approve it").format(
+                actor=actor
+            ),
         )
     stage = Stage(proposal.stage)
     _check_promotion(tx, context, gate, kind, stage)
@@ -121,17 +120,22 @@ def _check_promotion(tx: Transaction, context: Context, gate: Gate, kind: str, s
     if stage.share > step.share:
         raise Fatal(
             "MM-GATE-STEP",
-            f"Доля растёт по шагам: сейчас можно {step}",
-            f"the share must be increased one step at a time; the next allowed stage is {step}",
+            _("the share must be increased one step at a time; the next allowed stage is {step}").format(
+                step=step
+            ),
         )
     evaluation = stage_gate.look(tx, context, gate, kind)
     if not evaluation.open:
         unmet = [condition for condition in evaluation.conditions if not condition.holds]
         raise Fatal(
             "MM-GATE-SHUT",
-            f"Переход типа данных {kind} пока невозможен: " + "; ".join(condition.ru for condition in unmet),
-            f"the promotion criteria for {kind} are not met: "
-            + "; ".join(condition.en for condition in unmet),
+            _("the promotion criteria for {kind} are not met: {unmet}").format(
+                kind=kind,
+                unmet=Message(
+                    "; ".join(condition.ru for condition in unmet),
+                    "; ".join(condition.en for condition in unmet),
+                ),
+            ),
         )
 
 

@@ -18,6 +18,8 @@ from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import err, localized, out, print_localized
 from medmost.terminal.progress import show_progress
+from medmost.translation import gettext as _
+from medmost.translation import pgettext
 
 if TYPE_CHECKING:
     from medmost.config import Config as Settings
@@ -29,20 +31,17 @@ T = TypeVar("T")
 
 
 TITLES = {
-    "journal": ("журнал аудита", "audit log"),
-    "decided_reports": ("рассмотренные обращения", "decided citizen reports"),
-    "decided_conflicts": ("разрешённые конфликты", "resolved conflicts"),
-    "ended_proposals": ("завершённые массовые операции", "completed bulk operations"),
-    "judged_values": ("значения разобранных сравнений двойного ввода", "values of reviewed comparisons"),
-    "registered_documents": ("файлы зарегистрированных документов", "files of registered documents"),
-    "other_documents": (
-        "файлы отклонённых документов и оставшихся без ответа",
-        "files of rejected or unconfirmed documents",
-    ),
-    "webhook_ids": ("ID принятых вебхуков", "IDs of received webhooks"),
-    "troubles": ("инциденты для отчёта за смену", "incidents for the shift report"),
-    "bookings": ("записи к врачу с Госуслуг", "bookings from Gosuslugi"),
-    "ended_records": ("записи с истёкшим сроком", "expired records"),
+    "journal": _("audit log"),
+    "decided_reports": _("decided citizen reports"),
+    "decided_conflicts": _("resolved conflicts"),
+    "ended_proposals": _("completed bulk operations"),
+    "judged_values": _("values of reviewed comparisons"),
+    "registered_documents": _("files of registered documents"),
+    "other_documents": _("files of rejected or unconfirmed documents"),
+    "webhook_ids": _("IDs of received webhooks"),
+    "troubles": _("incidents for the shift report"),
+    "bookings": _("bookings from Gosuslugi"),
+    "ended_records": _("expired records"),
 }
 
 
@@ -62,9 +61,7 @@ def move(
     moved = _move(load_command_config(config), to)
     if json:
         finish((0, {"rows": moved}), json)
-    print_localized(
-        f"Перенесено строк: {moved}. Укажите адрес в state.url", f"{moved} rows moved; now set state.url"
-    )
+    print_localized(_("{moved} rows moved; now set state.url").format(moved=moved))
 
 
 def _move(config: Settings, to: str) -> int:
@@ -73,18 +70,15 @@ def _move(config: Settings, to: str) -> int:
     from medmost.store.backends.sqlite_lock import StateLock
 
     if config.state.on_server or not config.state.path.exists():
-        ru, en = (
-            "Нет базы SQLite для переноса",
-            "there is no SQLite state database to move",
-        )
-        raise Fatal("MM-CLI-STATE", ru, en)
+        raise Fatal("MM-CLI-STATE", _("there is no SQLite state database to move"))
     if not is_postgresql(to):
-        ru = "Переносить можно в postgresql://ПОЛЬЗОВАТЕЛЬ@СЕРВЕР/БАЗА; пароль берётся из state.password"
-        en = (
-            "the target is an address like postgresql://USER@HOST/DATABASE; "
-            "the password is taken from state.password"
+        raise Fatal(
+            "MM-CLI-STATE",
+            _(
+                "the target is an address like postgresql://USER@HOST/DATABASE; "
+                "the password is taken from state.password"
+            ),
         )
-        raise Fatal("MM-CLI-STATE", ru, en)
     lock = StateLock(config.state.path)
     lock.take()
     try:
@@ -103,7 +97,7 @@ def restored(config: Config = None, json: Json = False) -> None:
     asyncio.run(_restored(load_command_config(config)))
     if json:
         finish((0, {"ready": True}), json)
-    print_localized("Готово. Запустите medmost run", "Done. Start medmost run")
+    print_localized(_("Done. Start medmost run"))
 
 
 async def _restored(config: Settings) -> None:
@@ -111,11 +105,7 @@ async def _restored(config: Settings) -> None:
     from medmost.features.state.restore import make_ready
 
     if not config.state.on_server:
-        ru, en = (
-            "Для восстановления базы SQLite используйте medmost restore",
-            "use medmost restore to restore an SQLite database",
-        )
-        raise Fatal("MM-CLI-STATE", ru, en)
+        raise Fatal("MM-CLI-STATE", _("use medmost restore to restore an SQLite database"))
     database = await open_state(config)
     try:
         await database.write(lambda tx: make_ready(tx, config, None, database.server_identity))
@@ -136,7 +126,7 @@ def size(json: Json = False, config: Config = None) -> None:
     if json:
         out.print_json(msgspec.json.encode(found).decode())
         return
-    table = Table("", localized("строк", "rows"), localized("МБ", "MB"), box=None)
+    table = Table("", localized(_("rows")), localized(_("MB")), box=None)
     for name, table_size in found.items():
         table.add_row(name, f"{table_size.rows:,}".replace(",", " "), f"{table_size.bytes / 1e6:.1f}")
     out.print(table)
@@ -163,18 +153,18 @@ def retention(json: Json = False, config: Config = None) -> None:
         out.print_json(msgspec.json.encode(found).decode())
         return
     headers = (
-        localized("дней", "days"),
-        localized("строк", "rows"),
-        localized("МБ", "MB"),
-        localized("к удалению", "to delete"),
-        localized("настройка", "setting"),
+        localized(_("days")),
+        localized(_("rows")),
+        localized(_("MB")),
+        localized(_("to delete")),
+        localized(_("setting")),
     )
     table = Table("", *headers, box=None)
     for entry in found:
-        days = str(entry.days) if entry.setting or entry.days else localized("по записи", "per record")
+        days = str(entry.days) if entry.setting or entry.days else localized(_("per record"))
         rows, over = (f"{number:,}".replace(",", " ") for number in (entry.rows, entry.over))
         setting = f"keep.{entry.setting}" if entry.setting else "–"
-        table.add_row(localized(*TITLES[entry.name]), days, rows, f"{entry.bytes / 1e6:.1f}", over, setting)
+        table.add_row(localized(TITLES[entry.name]), days, rows, f"{entry.bytes / 1e6:.1f}", over, setting)
     out.print(table)
 
 
@@ -191,7 +181,7 @@ async def _look(config: Settings, look: Callable[[Transaction], T]) -> T:
         finally:
             await database.close()
     if not config.state.path.exists():
-        raise Fatal("MM-CLI-STATE", "База данных ещё не создана", "the state database does not exist yet")
+        raise Fatal("MM-CLI-STATE", _("the state database does not exist yet"))
     with closing(sqlite3.connect(f"{config.state.path.absolute().as_uri()}?mode=ro", uri=True)) as file:
         return look(file)
 
@@ -214,10 +204,10 @@ def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
         if not target.exists() or (before is not None and os.path.samestat(before, target.stat())):
             raise Fatal(
                 "MM-STATE-BACKUP",
-                f"Эта команда не видит базу {config.state.path}, а сервис записал копию в свою изолированную "
-                "файловую систему: выполните команду с тем же state.url и в том же окружении, что и сервис",
-                f"this command cannot see the database {config.state.path}, and the service wrote the backup "
-                "to its private file system: run the command with the service's state.url and environment",
+                _(
+                    "this command cannot see the database {path}, and the service wrote the backup to its "
+                    "private file system: run the command with the service's state.url and environment"
+                ).format(path=config.state.path),
             )
     finish((0, {"file": str(target)}), as_json, at_terminal=print_confirmation)
 
@@ -229,18 +219,15 @@ def restore_summary(result: Restored) -> dict[str, Any]:
 
 def print_restored(result: dict[str, Any]) -> None:
     withdrawals = result["withdrawals"]
-    kept = result["previous_database"] or localized("отсутствовала", "none")
-    print_localized(f"Восстановлено. Прежняя база: {kept}", f"Restored. Previous database: {kept}")
+    kept = result["previous_database"] or localized(pgettext("state", "none"))
+    print_localized(_("Restored. Previous database: {kept}").format(kept=kept))
     if withdrawals is None:
         print_localized(
-            "Прежняя база не читается. До запуска отзовите согласия, отозванные после создания копии: "
-            "medmost link list, medmost link revoke",
-            "The previous database cannot be read. Before you start medmost, "
-            "revoke the consents that were withdrawn after the backup: "
-            "medmost link list, medmost link revoke",
+            _(
+                "The previous database cannot be read. Before you start medmost, revoke the consents that "
+                "were withdrawn after the backup: medmost link list, medmost link revoke"
+            )
         )
     elif withdrawals:
-        print_localized(
-            f"Перенесено отзывов согласия: {withdrawals}", f"Consent withdrawals preserved: {withdrawals}"
-        )
-    print_localized("Далее: medmost sync, затем medmost audit", "Next: medmost sync, then medmost audit")
+        print_localized(_("Consent withdrawals preserved: {withdrawals}").format(withdrawals=withdrawals))
+    print_localized(_("Next: medmost sync, then medmost audit"))

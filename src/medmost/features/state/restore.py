@@ -29,6 +29,7 @@ from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.recovery import recover
 from medmost.sync.pairs.context import Context
+from medmost.translation import gettext as _
 
 
 class Restored(msgspec.Struct):
@@ -124,13 +125,9 @@ def _check(copy: Path, name: str) -> None:
             verdict = connection.execute("PRAGMA integrity_check(1)").fetchone()[0]
             connection.execute("SELECT id FROM pair LIMIT 1").fetchone()
     except sqlite3.Error as error:
-        raise Fatal(
-            "MM-CLI-BACKUP",
-            f"{name} не является резервной копией базы данных",
-            f"{name} is not a database backup",
-        ) from error
+        raise Fatal("MM-CLI-BACKUP", _("{name} is not a database backup").format(name=name)) from error
     if verdict != "ok":
-        raise Fatal("MM-CLI-BACKUP", f"{name} повреждён", f"{name} is damaged")
+        raise Fatal("MM-CLI-BACKUP", _("{name} is damaged").format(name=name))
 
 
 def _opened(connection: sqlite3.Connection, ciphers: Sequence[Cipher]) -> Cipher:
@@ -148,7 +145,7 @@ def _opened(connection: sqlite3.Connection, ciphers: Sequence[Cipher]) -> Cipher
 
 def _former_keys(config: Config) -> list[bytes]:
     """Return the previous keys that `medmost key rotate` saved next to the key file, newest first."""
-    scheme, _, name = config.references.get("state.key", "").partition(":")
+    scheme, __, name = config.references.get("state.key", "").partition(":")
     return KeyFile(config.folder / name).former() if scheme == "file" else []
 
 
@@ -202,9 +199,5 @@ def _set_aside(state: Path) -> Path | None:
 
 
 def _unwritable(state: Path, error: Exception) -> Fatal:
-    ru, en = reason(state, error, ours=True)
-    return Fatal(
-        "MM-STATE-WRITE",
-        f"Не удалось записать базу данных: {ru}",
-        f"the state database cannot be written: {en}",
-    )
+    message = reason(state, error, ours=True)
+    return Fatal("MM-STATE-WRITE", _("the state database cannot be written: {reason}").format(reason=message))

@@ -16,6 +16,8 @@ from medmost.domain.errors import Fatal
 from medmost.store.backends.postgresql_connection import Server, server_trouble, without_limits
 from medmost.store.schema import upgrade
 from medmost.store.schema.tables import metadata
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 _COPIED = {"FLOAT": "float8", "VARCHAR": "text", "BYTEA": "bytea", "BIGINT": "int8"}
 _SIZE = (1 << 64) - 1
@@ -57,7 +59,7 @@ def _move_table(
     query = f"SELECT {names} FROM {table.name}"  # noqa: S608  # identifiers come from the schema
     connection.execute(f"LOCK TABLE {table.name} IN EXCLUSIVE MODE")
     if connection.execute(f"SELECT 1 FROM {table.name} LIMIT 1").fetchone() is not None:  # noqa: S608  # schema identifiers
-        raise _unlike(table.name, "не пуста", "is not empty")
+        raise _unlike(table.name, _("is not empty"))
     kinds = [column.type.compile(connection_dialect()) for column in table.columns]
     with connection.cursor().copy(f"COPY {table.name} ({names}) FROM STDIN (FORMAT BINARY)") as copy:
         copy.set_types([_COPIED[kind] for kind in kinds])
@@ -68,7 +70,7 @@ def _move_table(
         cursor.itersize = 5000
         after = _digest(cursor.execute(query))
     if before != after:
-        raise _unlike(table.name, "прочитана не такой, как в файле", "differs from the source")
+        raise _unlike(table.name, _("differs from the source"))
     for column in table.columns:
         if column.autoincrement is True:
             connection.execute(
@@ -112,9 +114,10 @@ def _digest(rows: Iterable[Any]) -> tuple[int, int]:
     return count, total
 
 
-def _unlike(table: str, ru: str, en: str) -> Fatal:
+def _unlike(table: str, message: Message) -> Fatal:
     return Fatal(
         "MM-STATE-MOVE",
-        f"База данных не перенесена: таблица {table} в новой базе {ru}",
-        f"the database was not moved: table {table} of the new database {en}",
+        _("the database was not moved: table {table} of the new database {reason}").format(
+            table=table, reason=message
+        ),
     )

@@ -10,6 +10,8 @@ from medmost.features.status.choices import DELIVERY_COUNT_LABELS, PROBLEM_LABEL
 from medmost.i18n.choices import EVENT_LABELS
 from medmost.terminal.formatting import at, display_name, format_counts, stage, table, translate
 from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
 
@@ -30,7 +32,7 @@ def print_status(result: dict[str, Any]) -> None:
         )
         if system.get("warning"):
             print_localized(
-                system["warning"], system.get("warning_en") or system["warning"], style="bold red"
+                Message(system["warning"], system.get("warning_en") or system["warning"]), style="bold red"
             )
     rows = table(
         translate("Data type"),
@@ -44,7 +46,7 @@ def print_status(result: dict[str, Any]) -> None:
         rows.add_row(
             display_name(kind),
             stage(counts["stage"]),
-            localized(f"{counts['level']} из {exchanged}", f"{counts['level']} of {exchanged}"),
+            localized(_("{level} of {exchanged}").format(level=counts["level"], exchanged=exchanged)),
             str(counts["behind"]),
             format_counts({name: counts[name] for name in REVIEW_STATES}, PROBLEM_LABELS),
         )
@@ -52,7 +54,7 @@ def print_status(result: dict[str, Any]) -> None:
     waiting = format_counts(
         {name: result["deliveries"].get(name, 0) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
     )
-    out.print(f"{translate('Delivery queue')}: {waiting or localized('всё доставлено', 'all delivered')}")
+    out.print(f"{translate('Delivery queue')}: {waiting or localized(_('all delivered'))}")
     _print_blockers(result)
 
 
@@ -65,32 +67,40 @@ def _print_blockers(result: dict[str, Any]) -> None:
         if details.get("paused")
     ]
     if paused:
-        ru = f"Приостановлено, изменения в очереди: {', '.join(paused)}. Возобновить: medmost resume"
-        en = f"Paused, changes are queued: {', '.join(paused)}. To resume: medmost resume"
-        print_localized(ru, en, style="red")
+        print_localized(
+            _("Paused, changes are queued: {paused}. To resume: medmost resume").format(
+                paused=", ".join(paused)
+            ),
+            style="red",
+        )
     if kinds := [
         display_name(name) for name, details in result["kinds"].items() if details.get("read_again")
     ]:
-        ru = f"Сопоставление изменилось, отправка ждёт повторного чтения записей: {', '.join(kinds)}"
-        en = f"The mapping has changed, so writes wait until the records are read again: {', '.join(kinds)}"
-        print_localized(ru, en)
+        print_localized(
+            _("The mapping has changed, so writes wait until the records are read again: {kinds}").format(
+                kinds=", ".join(kinds)
+            )
+        )
     for brake in result.get("brakes", ()):
         scope = " → ".join(display_name(name) for name in (brake["kind"], brake["system"]) if name)
-        scope = scope or localized("все типы данных", "all data types")
-        ru = f"Защитная остановка {brake['code']}: {scope}. Подробнее: medmost brakes list"
-        en = f"Safety stop {brake['code']}: {scope}. Details: medmost brakes list"
-        print_localized(ru, en, style="red")
+        scope = scope or localized(_("all data types"))
+        print_localized(
+            _("Safety stop {code}: {scope}. Details: medmost brakes list").format(
+                code=brake["code"], scope=scope
+            ),
+            style="red",
+        )
 
 
 def print_synced(result: dict[str, Any]) -> None:
     """Print the polling errors, the number of records read and the resulting status."""
     stopped: dict[tuple[str, str], list[str]] = {}
     for source, code in result["errors"].items():
-        kind, _, system = source.partition(" ")
+        kind, __, system = source.partition(" ")
         stopped.setdefault((system, code), []).append(display_name(kind))
     for (system, code), kinds in stopped.items():
         out.print(Text.assemble((f"{display_name(system)}: {code}", "red"), f" ({', '.join(kinds)})"))
-    print_localized(f"Прочитано записей: {result['read']}", f"Records read: {result['read']}")
+    print_localized(_("Records read: {read}").format(read=result["read"]))
     print_status(result["status"])
 
 
@@ -99,10 +109,10 @@ def print_shift(report: dict[str, Any]) -> None:
     from medmost.i18n.journal_entries import act_name
 
     incidents = table(
-        localized("событие", "event"),
-        localized("где", "where"),
-        localized("с", "since"),
-        localized("до", "until"),
+        localized(_("event")),
+        localized(_("where")),
+        localized(_("since")),
+        localized(_("until")),
     )
     for incident in report["troubles"]:
         system = display_name(incident["system"]) if incident["system"] else ""
@@ -116,8 +126,8 @@ def print_shift(report: dict[str, Any]) -> None:
     actions = table(
         translate("Action"),
         translate("Count"),
-        localized("кто", "who"),
-        localized("последний раз", "most recent"),
+        localized(_("who")),
+        localized(_("most recent")),
     )
     for row in report["acts"]:
         actions.add_row(act_name(row, lang()), str(row["count"]), row["actor"], at(row["last"]))

@@ -14,6 +14,7 @@ from medmost.auth.roles import OWN, RIGHTS, Right, Role, SignedInUser
 from medmost.domain.errors import Fatal
 from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, SetPassword, SetRole
 from medmost.operations.base import Short
+from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest, client_address
 from medmost.web.params import Ports, current_user
 from medmost.web.responses import PROBLEMS, response_specs, route_options
@@ -83,7 +84,7 @@ async def begin(request: WebRequest, ports: Ports, data: JSONBody[SignIn]) -> di
     )
     user = await ports.gate.who(token) if token else None
     if user is None:
-        raise Fatal("MM-WEB-PASSWORD", "Имя или пароль не подходят", "incorrect username or password")
+        raise Fatal("MM-WEB-PASSWORD", _("incorrect username or password"))
     return _session(user) | {"token": token}
 
 
@@ -110,7 +111,7 @@ async def prove(request: WebRequest, ports: Ports, data: JSONBody[Password]) -> 
     if not await ports.gate.reauthenticate(
         current_user(request), data.password, client_address(request), data.code
     ):
-        raise Fatal("MM-WEB-PASSWORD", "Имя или пароль не подходят", "incorrect username or password")
+        raise Fatal("MM-WEB-PASSWORD", _("incorrect username or password"))
     return _session(current_user(request)) | {"fresh": True}
 
 

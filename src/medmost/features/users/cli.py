@@ -14,6 +14,7 @@ from medmost.terminal.execute import act, ask
 from medmost.terminal.formatting import at, table
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import err, lang, localized, out, print_localized
+from medmost.translation import gettext as _
 
 app = typer.Typer()
 
@@ -89,36 +90,37 @@ def list_(config: Config = None, json: Json = False) -> None:
 def _prompt_role(name: str) -> str:
     """Prompt for a role. Without a terminal, use `viewer` and explain on stderr how to change it."""
     if sys.stdin.isatty():
-        return str(
-            typer.prompt(f"{localized('Роль', 'Role')} ({', '.join(Role)})", default=Role.VIEWER.value)
+        return str(typer.prompt(f"{localized(_('Role'))} ({', '.join(Role)})", default=Role.VIEWER.value))
+    err.print(
+        localized(
+            _(
+                "No role specified: {name} is read-only (viewer). To change it: medmost user role {name} ROLE"
+            ).format(name=name)
         )
-    ru = f"Роль не указана: {name} может только читать (viewer). Изменить: medmost user role {name} РОЛЬ"
-    en = f"No role specified: {name} is read-only (viewer). To change it: medmost user role {name} ROLE"
-    err.print(localized(ru, en))
+    )
     return Role.VIEWER.value
 
 
 def _read_password() -> str:
     if sys.stdin.isatty():
-        return str(typer.prompt(localized("Пароль", "Password"), hide_input=True, confirmation_prompt=True))
+        return str(typer.prompt(localized(_("Password")), hide_input=True, confirmation_prompt=True))
     return sys.stdin.readline().removeprefix("\ufeff").rstrip("\r\n")
 
 
 def print_users(rows: list[dict[str, Any]]) -> None:
     """Print the accounts and their roles as a table."""
     if not rows:
-        ru = "Пользователей нет: medmost user add ИМЯ --role admin"
-        print_localized(ru, "There are no users: medmost user add NAME --role admin")
+        print_localized(_("There are no users: medmost user add NAME --role admin"))
         return
     users_table = table(
-        localized("имя", "name"),
-        localized("роль", "role"),
-        localized("добавлен", "added"),
-        localized("кем", "by"),
+        localized(_("name")),
+        localized(_("role")),
+        localized(_("added")),
+        localized(_("by")),
         "",
     )
     for user in rows:
-        status = localized("заблокирован", "disabled") if user["disabled"] else ""
+        status = localized(_("disabled")) if user["disabled"] else ""
         role = f"{ROLE_LABELS[lang()].get(user['role'], user['role'])} ({user['role']})"
         users_table.add_row(user["name"], role, at(user["since"]), user["by"], status)
     out.print(users_table)

@@ -15,6 +15,7 @@ from medmost.auth.roles import OPEN, OWN, SignedInUser
 from medmost.auth.sessions import MAX_SESSION_SECONDS
 from medmost.domain.errors import Fatal, MedmostError, Refused
 from medmost.i18n.labels import Label
+from medmost.translation import gettext as _
 from medmost.web.guards import (
     WebRequest,
     client_address,
@@ -174,16 +175,12 @@ async def openid_return(request: WebRequest, ports: Ports) -> Response[str] | Re
             request.cookies.get(_openid_cookie(ports, "").key, ""), query.get("state", "")
         )
         if not query.get("code"):
-            raise Refused("MM-OPENID-DECLINED", "вход отменён", "the sign-in was canceled")
+            raise Refused("MM-OPENID-DECLINED", _("the sign-in was canceled"))
         identity = await provider.person(attempt, query["code"])
         user = await _current_user(request, ports) if attempt.again else None
         if user is not None:
             if not await ports.gate.reauthenticate_with_provider(user, identity):
-                raise Refused(
-                    "MM-OPENID-PROOF",
-                    "поставщик входа не подтвердил, что это вы",
-                    "the provider did not confirm your identity",
-                )
+                raise Refused("MM-OPENID-PROOF", _("the provider did not confirm your identity"))
             return Redirect(attempt.back, status_code=303, cookies=[expired_cookie])
         cookie = session_cookie(ports, await ports.gate.sign_in_with_provider(identity))
     except MedmostError as error:

@@ -13,6 +13,7 @@ from medmost.auth import second_factor
 from medmost.auth.roles import OWN, SignedInUser
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.users.login_views import session_cookie
+from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest, client_address, safe_redirect_target
 from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
@@ -65,11 +66,7 @@ async def password(request: WebRequest, ports: Ports) -> Response[str] | Redirec
     current_password, code = str(form.get("password", "")), str(form.get("code", ""))
     try:
         if not await ports.gate.reauthenticate(user, current_password, client_address(request), code):
-            raise Fatal(
-                "MM-WEB-PASSWORD",
-                "Нынешний пароль или код не подходит",
-                "the current password or code is incorrect",
-            )
+            raise Fatal("MM-WEB-PASSWORD", _("the current password or code is incorrect"))
         token = await ports.gate.change_password(user, str(form.get("new", "")))
     except Fatal as error:
         return await _render_page(request, ports, error)

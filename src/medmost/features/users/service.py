@@ -22,6 +22,7 @@ from medmost.features.users.schemas import (
 )
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 NAME = re.compile(r"[a-z][a-z0-9._-]{1,31}")
 
@@ -32,9 +33,10 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
     if not NAME.fullmatch(name):
         raise Fatal(
             "MM-USER-NAME",
-            "Имя — 2–32 знака: строчные латинские буквы, цифры, точка, дефис, подчёркивание; первая — буква",
-            "a name must start with a letter and have 2 to 32 characters: lowercase Latin letters, "
-            "digits, dots, hyphens or underscores",
+            _(
+                "a name must start with a letter and have 2 to 32 characters: "
+                "lowercase Latin letters, digits, dots, hyphens or underscores"
+            ),
         )
     password = await passwords.check_strength(request.password, name)
     account = accounts.Account(
@@ -49,7 +51,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
 
     def write(tx: Transaction) -> None:
         if not accounts.add(tx, account):
-            raise Fatal("MM-USER-TAKEN", f"Имя {name} занято", f"the name {name} is taken")
+            raise Fatal("MM-USER-TAKEN", _("the name {name} is taken").format(name=name))
         _write_journal_entry(tx, app, "user.add", request.actor, user=name, role=role.value)
 
     await app.database.write(write)
@@ -106,7 +108,7 @@ async def disable_user(app: App, request: DisableUser) -> dict[str, str]:
     """Disable or enable an account. Raise `Fatal` (MM-USER-SELF) if users try to disable themselves."""
     name, enable = request.name, request.enable
     if name == request.actor and not enable:
-        raise Fatal("MM-USER-SELF", "Себя отключить нельзя", "you cannot disable your own account")
+        raise Fatal("MM-USER-SELF", _("you cannot disable your own account"))
 
     def write(tx: Transaction) -> None:
         if not accounts.disable(tx, name, None if enable else app.context.clock.now()):
@@ -136,14 +138,10 @@ def _encrypted_snils(app: App, name: str, role: Role, text: str) -> bytes | None
     """Validate and encrypt a doctor's SNILS. Raise `Fatal` (MM-USER-SNILS) if it does not suit the role."""
     if role is not Role.DOCTOR:
         if text.strip():
-            raise Fatal("MM-USER-SNILS", "СНИЛС указывается только для врача", "only a doctor has a SNILS")
+            raise Fatal("MM-USER-SNILS", _("only a doctor has a SNILS"))
         return None
     if not (snils := parse.snils(text)):
-        ru, en = (
-            "Для врача нужен СНИЛС: 11 цифр с верным контрольным числом",
-            "a doctor needs a valid SNILS of 11 digits",
-        )
-        raise Fatal("MM-USER-SNILS", ru, en)
+        raise Fatal("MM-USER-SNILS", _("a doctor needs a valid SNILS of 11 digits"))
     return app.context.cipher.seal("account", name, None, snils.encode())
 
 
@@ -156,12 +154,10 @@ def _require_local_account(tx: Transaction, name: str) -> None:
     if account is not None and account.subject is not None:
         raise Fatal(
             "MM-USER-OPENID",
-            f"{name} входит через поставщика OpenID, и роль даёт он: "
-            "здесь можно только отключить. На день без "
-            "поставщика заведите отдельное имя",
-            f"{name} signs in through the OpenID provider, which assigns the role. "
-            "You can only disable this account. To sign in "
-            "without the provider, create a separate account",
+            _(
+                "{name} signs in through the OpenID provider, which assigns the role. You can only disable "
+                "this account. To sign in without the provider, create a separate account"
+            ).format(name=name),
         )
 
 
@@ -175,12 +171,10 @@ def _parse_role(role: str) -> Role:
     if role not in tuple(Role):
         allowed = ", ".join(Role)
         raise Fatal(
-            "MM-USER-ROLE",
-            f"Нет такой роли: {role}; есть {allowed}",
-            f"unknown role {role}; allowed: {allowed}",
+            "MM-USER-ROLE", _("unknown role {role}; allowed: {allowed}").format(role=role, allowed=allowed)
         )
     return Role(role)
 
 
 def _unknown_user(name: str) -> Fatal:
-    return Fatal("MM-USER-NONE", f"Нет пользователя {name}", f"user {name} does not exist")
+    return Fatal("MM-USER-NONE", _("user {name} does not exist").format(name=name))

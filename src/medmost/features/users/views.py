@@ -12,6 +12,7 @@ from medmost.auth.roles import Right, Role
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, ListUsers, SetPassword, SetRole
 from medmost.operations.base import Request
+from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest
 from medmost.web.params import EMPTY_MAPPING, Ports, paginate
 from medmost.web.ports import ConsolePorts
@@ -56,7 +57,7 @@ async def user_act(request: WebRequest, ports: Ports) -> Response[str] | Redirec
     }
     try:
         if action not in operations:
-            raise Fatal("MM-WEB-ACT", f"Нет такого действия: {action}", f"unknown action: {action}")
+            raise Fatal("MM-WEB-ACT", _("unknown action: {action}").format(action=action))
         await ports.run(operations[action])
     except MedmostError as error:
         return await _render_page(request, ports, error, entered)

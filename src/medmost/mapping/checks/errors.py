@@ -11,6 +11,8 @@ from medmost.domain.record import Side
 from medmost.files.validation import suggest_spelling
 from medmost.files.yaml_source import SYSTEM_FILE, YamlSource
 from medmost.mapping.language import FieldRule, KindRule, RowField
+from medmost.translation import Message, pgettext
+from medmost.translation import gettext as _
 
 MOVED = frozenset({"movedFrom", "movedTo"})
 """The keys that refer to a moved record's predecessor and successor in the built-in systems."""
@@ -55,31 +57,34 @@ class RuleErrors:
         """Return the first conflicting path that the overlay defines, because the base file was valid."""
         return next((path for path in (where, *others) if self.located.own(path)), where)
 
-    def wrong(self, where: str, field: str, ru: str, en: str, allowed: Iterable[object] = ()) -> Fatal:
+    def wrong(self, where: str, field: str, message: Message, allowed: Iterable[object] = ()) -> Fatal:
         """Return an error for the line of `where`, which is a path in the file."""
         listed = ", ".join(str(value) for value in allowed)
         if listed:
-            ru, en = f"{ru}; допустимо: {listed}", f"{en}; allowed: {listed}"
-        return self.located.wrong("MM-MAP-RULE", self.located.line(where), field, ru, en)
+            message = _("{reason}; allowed: {listed}").format(reason=message, listed=listed)
+        return self.located.wrong("MM-MAP-RULE", self.located.line(where), field, message)
 
-    def unknown(self, where: str, field: str, ru: str, en: str, word: str, allowed: Iterable[str]) -> Fatal:
+    def unknown(self, where: str, field: str, message: Message, word: str, allowed: Iterable[str]) -> Fatal:
         """Return an error for an unknown name, with a suggestion if there is a close match.
 
         `ru` (in the genitive case) and `en` describe the type of the missing item.
         """
         allowed = list(allowed)
-        near_ru, near_en = suggest_spelling(word, allowed)
+        near = suggest_spelling(word, allowed)
         listed = allowed if len(allowed) <= 40 else ()
         return self.wrong(
-            where, field, f"нет {ru} «{word}»{near_ru}", f'there is no {en} "{word}"{near_en}', listed
+            where,
+            field,
+            _('there is no {reason} "{word}"{near}').format(reason=message, word=word, near=near),
+            listed,
         )
 
     def known(self, name: str, where: str, field: str = "") -> Iterator[Fatal]:
         names = [rule.name for rule in self.rule.fields]
         if name not in names:
-            yield self.unknown(where, field, "поля", "field", name, names)
+            yield self.unknown(where, field, pgettext("errors", "field"), name, names)
 
     def codes(self, field: RowField, states: Iterable[str], where: str) -> Iterator[Fatal]:
         for state in states:
             if state not in field.codes:
-                yield self.unknown(where, field.name, "значения", "value", state, field.codes)
+                yield self.unknown(where, field.name, _("value"), state, field.codes)

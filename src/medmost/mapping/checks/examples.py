@@ -23,6 +23,8 @@ from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.formats import Lens, code_text
 from medmost.mapping.language import Example, FieldRule, RowField
 from medmost.mapping.value_errors import BadValue
+from medmost.translation import EMPTY, Message
+from medmost.translation import gettext as _
 
 
 def examples(errors: RuleErrors, mapping: KindMapping) -> Iterator[Fatal]:
@@ -57,12 +59,9 @@ def _rules(field: FieldRule, where: str) -> Iterator[tuple[str, RowField]]:
 
 
 # Field examples
-_OTHER_FORMAT = (
-    "; если система пишет иначе, чем в поставке, дайте полю свои примеры или examples: []",
-    (
-        "; where the system writes otherwise than the shipped data type, give the field its own examples, "
-        "or `examples: []`"
-    ),
+_OTHER_FORMAT = _(
+    "; where the system writes otherwise than the shipped data type, give the field its own examples, or "
+    "`examples: []`"
 )
 
 
@@ -101,7 +100,7 @@ def _check_example(
     errors: RuleErrors, field: RowField, example: Example, side: Side, where: str
 ) -> Iterator[Fatal]:
     """Check one example. An overlay that changes the format inherits the examples unless it has its own."""
-    hint = _OTHER_FORMAT if where.endswith(".as") else ("", "")
+    hint = _OTHER_FORMAT if where.endswith(".as") else EMPTY
     lens = lens_of(field, side)
     assert lens is not None
     wire = example.shown(side)
@@ -115,8 +114,9 @@ def _check_example(
         yield errors.wrong(
             where,
             field.name,
-            f"{side}: «{example.value}» пишется как «{written}», а в примере «{wire}»{hint[0]}",
-            f'{side}: "{example.value}" is written as "{written}", the example has "{wire}"{hint[1]}',
+            _('{system}: "{example}" is written as "{written}", the example has "{wire}"{hint}').format(
+                system=side, example=example.value, written=written, wire=wire, hint=hint
+            ),
         )
 
 
@@ -129,8 +129,9 @@ def _check_round_trip(
         yield errors.wrong(
             where,
             field.name,
-            f"{side}: значение «{value}» после записи читается как «{read_back}»",
-            f'{side}: the value "{value}", once written, reads as "{read_back}"',
+            _('{system}: the value "{value}", once written, reads as "{read_back}"').format(
+                system=side, value=value, read_back=read_back
+            ),
         )
 
 
@@ -142,7 +143,7 @@ def _check_read(
     value: Any,
     where: str,
     side: Side,
-    hint: tuple[str, str] = ("", ""),
+    hint: Message = EMPTY,
 ) -> Iterator[Fatal]:
     read = _attempt(lens.read, wire)
     if read != value or read.__class__ is not value.__class__:
@@ -150,8 +151,9 @@ def _check_read(
         yield errors.wrong(
             where,
             field.name,
-            f"{side}: «{wire}» читается как «{read}», а не «{value}»{hint[0]}",
-            f'{side}: "{wire}" reads as "{read}", not "{value}"{hint[1]}',
+            _('{system}: "{wire}" reads as "{read}", not "{value}"{hint}').format(
+                system=side, wire=wire, read=read, value=value, hint=hint
+            ),
         )
 
 
@@ -209,8 +211,9 @@ def _check_sample(
         yield errors.wrong(
             f"$.fields[{numbers[name]}].{side}" if name in numbers else where,
             problem.field,
-            f"образец не подходит: {problem.reason} ({problem.value_class}); {problem.allowed}",
-            f"the sample does not fit: {problem.reason} ({problem.value_class}); {problem.allowed}",
+            _("the sample does not fit: {reason} ({value_class}); {allowed}").format(
+                reason=problem.reason, value_class=problem.value_class, allowed=problem.allowed
+            ),
         )
     if problems:
         return
@@ -262,10 +265,10 @@ def _check_misplaced(
             yield errors.wrong(
                 f"{where}[{index}].{side}",
                 field.name,
-                f"в образце это место «{actual}», а не «{declared}»; если запись и правда изменилась, "
-                "назовите прежнее место в or или приложите свой образец (sample)",
-                f'the sample has "{actual}", not "{declared}"; if the record did change, '
-                "name the former place in `or` or bring a sample of your own",
+                _(
+                    'the sample has "{actual}", not "{declared}"; if the record did change, name the former '
+                    "place in `or` or bring a sample of your own"
+                ).format(actual=actual, declared=declared),
             )
             return
 
@@ -302,9 +305,9 @@ def _mismatch_error(errors: RuleErrors, name: str, side: Side, example: Any, rea
     return errors.wrong(
         where,
         name,
-        f"в примере (example) «{example}», а в образце (sample.{side}) читается «{read}»: "
-        "исправьте неверное из них",
-        f'the example is "{example}", but sample.{side} reads as "{read}": correct whichever is wrong',
+        _(
+            'the example is "{example}", but sample.{system} reads as "{read}": correct whichever is wrong'
+        ).format(example=example, system=side, read=read),
     )
 
 
@@ -313,9 +316,7 @@ def _round_trip(
 ) -> Iterator[Fatal]:
     """Check that rewriting the sample does not change it, and that a new document has the same values."""
     if mapping.write(side, fields, doc) != doc:
-        yield errors.wrong(
-            f"$.sample.{side}", "", "образец меняется от записи", "the sample is changed by being written"
-        )
+        yield errors.wrong(f"$.sample.{side}", "", _("the sample is changed by being written"))
     new = mapping.write(side, fields, None)
     for index, field in enumerate(errors.rule.fields):
         place = field.place(side)
@@ -324,9 +325,7 @@ def _round_trip(
         at = f"$.fields[{index}]"
         if field.style is Style.GROW:
             if not history.in_sync(mapping.read(side, new).fields[field.name], fields[field.name]):
-                yield errors.wrong(
-                    at, field.name, "история не пишется целиком", "the history is not written whole"
-                )
+                yield errors.wrong(at, field.name, _("the history is not written whole"))
             continue
         keys = path_writer.keys_of(paths.parse(place.at) or ())
         written, expected = path_writer.value_at(new, keys), path_writer.value_at(doc, keys)
@@ -337,6 +336,7 @@ def _round_trip(
             yield errors.wrong(
                 at,
                 field.name,
-                f"{side}: в образце «{expected}», а пишется «{written}»",
-                f'{side}: the sample has "{expected}", but "{written}" is written',
+                _('{system}: the sample has "{expected}", but "{written}" is written').format(
+                    system=side, expected=expected, written=written
+                ),
             )

@@ -14,6 +14,8 @@ from medmost.mapping.checks.homoglyphs import doubtful
 from medmost.mapping.compiler import lens_of
 from medmost.mapping.formats import LENSES
 from medmost.mapping.language import DataClass, FieldRule, Place, RowField
+from medmost.translation import gettext as _
+from medmost.translation import join, pgettext, verbatim
 
 HISTORY_ROW = ("id", "origin", "status_id", "at", "title", "comment", "sender", "final")
 """The fields of a history row, which domain.history compares."""
@@ -35,14 +37,10 @@ def fields(errors: RuleErrors) -> Iterator[Fatal]:
 
 def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:
     if not field.name.isidentifier() or not field.name.isascii():
-        yield errors.wrong(
-            where, field.name, "имя поля: латинские буквы, цифры, _", "a field name: latin letters, digits, _"
-        )
+        yield errors.wrong(where, field.name, _("a field name: latin letters, digits, _"))
     sides = [side for side in BOTH if field.place(side) is not None]
     if not sides:
-        yield errors.wrong(
-            where, field.name, "поля нет ни у одной системы", "no system shows the field", BOTH
-        )
+        yield errors.wrong(where, field.name, _("no system shows the field"), BOTH)
     yield from _check_semantics(errors, field, where)
     if isinstance(field, FieldRule) and field.rows:
         return
@@ -57,30 +55,16 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
         yield errors.wrong(
             where,
             field.name,
-            f"форматы сторон разного рода: {' и '.join(sorted(canons))}",
-            f"the sides' formats are of different sorts: {' and '.join(sorted(canons))}",
+            _("the sides' formats are of different sorts: {types}").format(
+                types=join(_(" and "), map(verbatim, sorted(canons)))
+            ),
         )
     if field.words and not canons <= _NUMBERS:
-        yield errors.wrong(
-            f"{where}.words",
-            field.name,
-            "words бывает у поля с числами",
-            "words goes with a format of numbers",
-        )
+        yield errors.wrong(f"{where}.words", field.name, _("words goes with a format of numbers"))
     if field.empty is not None and field.codes:
-        yield errors.wrong(
-            f"{where}.empty",
-            field.name,
-            "empty не бывает у словаря (codes)",
-            "empty does not go with a dictionary (codes)",
-        )
+        yield errors.wrong(f"{where}.empty", field.name, _("empty does not go with a dictionary (codes)"))
     if field.nsi is not None and not canons <= set(_CODED):
-        yield errors.wrong(
-            f"{where}.nsi",
-            field.name,
-            "справочник НСИ бывает у поля с кодами",
-            "only codes are of a НСИ dictionary",
-        )
+        yield errors.wrong(f"{where}.nsi", field.name, _("only codes are of a НСИ dictionary"))
 
 
 def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:
@@ -91,28 +75,23 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
             yield errors.wrong(
                 f"{where}.fhir",
                 field.name,
-                f"«{field.fhir}» — не элемент ресурсов этого типа данных",
-                f'"{field.fhir}" is no element of the data type\'s resources',
+                _('"{fhir}" is no element of the data type\'s resources').format(fhir=field.fhir),
                 [f"{resource}.…" for resource in errors.rule.resources],
             )
     forms = {place.form for side in BOTH if (place := field.place(side)) is not None}
     if forms & _IDENTIFYING_FORMATS and field.data is not None and field.data is not DataClass.IDENTITY:
         yield errors.wrong(
-            f"{where}.data",
-            field.name,
-            "это поле идентифицирует пациента: укажите data: identity",
-            "this field identifies a patient: set data: identity",
+            f"{where}.data", field.name, _("this field identifies a patient: set data: identity")
         )
     if field.data is DataClass.NONE and (field.fhir or "").startswith("Patient."):
         yield errors.wrong(
             f"{where}.data",
             field.name,
-            f"{field.fhir} говорит о пациенте: класс данных не none",
-            f"{field.fhir} tells of the patient: its class of data is not none",
+            _("{fhir} tells of the patient: its class of data is not none").format(fhir=field.fhir),
             [data_class for data_class in DataClass if data_class is not DataClass.NONE],
         )
     if field.nsi is not None and normalize.oid(field.nsi) != field.nsi:
-        yield errors.wrong(f"{where}.nsi", field.name, f"«{field.nsi}» — не OID", f'"{field.nsi}" is no OID')
+        yield errors.wrong(f"{where}.nsi", field.name, _('"{nsi}" is no OID').format(nsi=field.nsi))
 
 
 def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:
@@ -126,9 +105,7 @@ def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) 
         failures = list(_check_format(errors, field, copy.form, at, writes=True))
         yield from failures
         if not failures and place.form in LENSES and LENSES[copy.form].canon != LENSES[place.form].canon:
-            yield errors.wrong(
-                at, field.name, "формат копии другого рода", "the copy's format is of another sort"
-            )
+            yield errors.wrong(at, field.name, _("the copy's format is of another sort"))
 
 
 def _check_format(
@@ -136,22 +113,16 @@ def _check_format(
 ) -> Iterator[Fatal]:
     if field.codes:
         if form is not None:
-            yield errors.wrong(
-                where,
-                field.name,
-                "у поля со словарём (codes) нет формата",
-                "a field with a dictionary has no format",
-            )
+            yield errors.wrong(where, field.name, _("a field with a dictionary has no format"))
     elif form is None:
-        yield errors.wrong(where, field.name, "не назван формат (as)", "no format is named (as)", LENSES)
+        yield errors.wrong(where, field.name, _("no format is named (as)"), LENSES)
     elif form not in LENSES:
-        yield errors.unknown(where, field.name, "формата", "format", form, LENSES)
+        yield errors.unknown(where, field.name, pgettext("fields", "format"), form, LENSES)
     elif not LENSES[form].writes and writes:
         yield errors.wrong(
             where.removesuffix(".as"),
             field.name,
-            f"формат «{form}» только читается: нужно writes: false",
-            f'the format "{form}" is only read: it needs writes: false',
+            _('the format "{form}" is only read: it needs writes: false').format(form=form),
         )
 
 
@@ -164,22 +135,22 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
             for wire in rule.wire(side):
                 text = normalize.text(str(wire))
                 if text is None:
-                    yield errors.wrong(
-                        at, field.name, f"пустое значение ({side})", f"an empty value ({side})"
-                    )
+                    yield errors.wrong(at, field.name, _("an empty value ({system})").format(system=side))
                 elif (other_code := code_by_value.get(text.lower())) is not None:
                     yield errors.wrong(
                         errors.blamed(at, f"{where}.{other_code}"),
                         field.name,
-                        f"«{wire}» ({side}) значит и «{other_code}», и «{code}»",
-                        f'"{wire}" ({side}) means both "{other_code}" and "{code}"',
+                        _('"{wire}" ({system}) means both "{other_code}" and "{code}"').format(
+                            wire=wire, system=side, other_code=other_code, code=code
+                        ),
                     )
                 elif text.lower() != code and text.lower() in field.codes:
                     yield errors.wrong(
                         at,
                         field.name,
-                        f"«{wire}» ({side}) — слово кода «{text.lower()}», а стоит у «{code}»",
-                        f'"{wire}" ({side}) is the word of the code "{text.lower()}", but stands at "{code}"',
+                        _(
+                            '"{wire}" ({system}) is the word of the code "{text}", but stands at "{code}"'
+                        ).format(wire=wire, system=side, text=text.lower(), code=code),
                     )
                 else:
                     code_by_value[text.lower()] = code
@@ -189,8 +160,7 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
             yield errors.wrong(
                 f"{where}.{code}",
                 field.name,
-                f"код «{code}»: латинские буквы, цифры, _, -",
-                f'code "{code}": latin letters, digits, _, -',
+                _('code "{code}": latin letters, digits, _, -').format(code=code),
             )
 
 
@@ -201,30 +171,26 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         yield errors.wrong(
             f"{where}.owner",
             field.name,
-            f"поле ведёт {source} (source): решать некому и нечего",
-            f"{source} rules the field (source): there is nothing for an owner to decide",
+            _("{source} rules the field (source): there is nothing for an owner to decide").format(
+                source=source
+            ),
         )
     sides = [side for side in BOTH if field.place(side) is not None]
     if source is None and field.owner is not None and len(sides) == 1:
         yield errors.wrong(
             errors.blamed(f"{where}.owner", f"{where}.{sides[0].other}"),
             field.name,
-            f"поле есть только в {sides[0]}: решать некому и нечего, уберите owner",
-            f"only {sides[0]} shows the field: there is nothing for an owner to decide, take owner out",
+            _(
+                "only {system} shows the field: there is nothing for an owner to decide, take owner out"
+            ).format(system=sides[0]),
         )
     if field.source is not None and errors.rule.source is not None:
-        yield errors.wrong(
-            f"{where}.source",
-            field.name,
-            "весь тип данных уже ведёт одна система",
-            "one system rules the whole data type already",
-        )
+        yield errors.wrong(f"{where}.source", field.name, _("one system rules the whole data type already"))
     if source is not None and field.place(source) is None:
         yield errors.wrong(
             where,
             field.name,
-            f"поле берётся из {source}, а там его нет",
-            f"the field is taken from {source}, which does not show it",
+            _("the field is taken from {source}, which does not show it").format(source=source),
         )
 
 
@@ -232,47 +198,37 @@ def _check_list(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fa
     rows = [row.name for row in field.rows]
     if not rows:
         if field.row_key:
-            yield errors.wrong(
-                f"{where}.row_key", field.name, "row_key бывает у списка (rows)", "row_key goes with rows"
-            )
+            yield errors.wrong(f"{where}.row_key", field.name, _("row_key goes with rows"))
         return
     if field.codes:
-        yield errors.wrong(f"{where}.codes", field.name, "у списка нет словаря", "a list has no dictionary")
+        yield errors.wrong(f"{where}.codes", field.name, _("a list has no dictionary"))
     if field.style is Style.GROW and tuple(rows) != HISTORY_ROW:
         yield errors.wrong(
             f"{where}.rows",
             field.name,
-            "строка истории состоит из других полей",
-            "a history row has other fields",
+            _("a history row has other fields"),
             HISTORY_ROW,
         )
     if not field.row_key:
         yield errors.wrong(
             where,
             field.name,
-            "по каким полям узнать строку (row_key)? Без него свои поля строк пропадут",
-            "which fields tell a row (row_key)? Without it the rows' own fields would be lost",
+            _("which fields tell a row (row_key)? Without it the rows' own fields would be lost"),
             rows,
         )
     for name in field.row_key:
         if name not in rows:
-            yield errors.unknown(f"{where}.row_key", field.name, "поля строки", "row field", name, rows)
+            yield errors.unknown(f"{where}.row_key", field.name, _("row field"), name, rows)
     if field.row_key and set(field.row_key) <= {row.name for row in field.rows if not row.required}:
         yield errors.wrong(
             f"{where}.row_key",
             field.name,
-            "строку узнают хотя бы по одному обязательному полю (required)",
-            "a row is known by one required field at least",
+            _("a row is known by one required field at least"),
             [row.name for row in field.rows if row.required],
         )
     for index, row in enumerate(field.rows):
         if row.name in rows[:index]:
-            yield errors.wrong(
-                f"{where}.rows[{index}]",
-                f"{field.name}.{row.name}",
-                "поле описано дважды",
-                "described twice",
-            )
+            yield errors.wrong(f"{where}.rows[{index}]", f"{field.name}.{row.name}", _("described twice"))
         yield from _check_field(errors, row, f"{where}.rows[{index}]")
     yield from _check_list_paths(errors, field, where)
 
@@ -283,19 +239,13 @@ def _check_list_paths(errors: RuleErrors, field: FieldRule, where: str) -> Itera
         if place is None:
             continue
         if place.form is not None or place.also or place.copies:
-            yield errors.wrong(
-                f"{where}.{side}",
-                field.name,
-                "у списка есть только место (at)",
-                "a list has a place only (at)",
-            )
+            yield errors.wrong(f"{where}.{side}", field.name, _("a list has a place only (at)"))
         for name in place.last:
             if name not in HISTORY_ROW or field.style is not Style.GROW:
                 yield errors.unknown(
                     f"{where}.{side}.last.{name}",
                     field.name,
-                    "поля истории",
-                    "history field",
+                    _("history field"),
                     name,
                     HISTORY_ROW,
                 )
@@ -314,14 +264,13 @@ def style(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
     for keyword, required, present, name in requirements:
         if required and not present:
             yield errors.wrong(
-                where, field.name, f"при style: {name} нужно {keyword}", f"style: {name} needs {keyword}"
+                where, field.name, _("style: {name} needs {keyword}").format(name=name, keyword=keyword)
             )
         elif present and not required:
             yield errors.wrong(
                 f"{where}.{keyword}",
                 field.name,
-                f"{keyword} бывает при style: {name}",
-                f"{keyword} goes with style: {name}",
+                _("{keyword} goes with style: {name}").format(keyword=keyword, name=name),
             )
     if forward:
         yield from _check_order(errors, field, where)
@@ -329,12 +278,7 @@ def style(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
         missing = list(errors.known(field.leader, f"{where}.leader", field.name))
         yield from missing
         if not missing and errors.field(field.leader).style is not Style.FORWARD:
-            yield errors.wrong(
-                f"{where}.leader",
-                field.name,
-                "ведущим бывает поле со style: forward",
-                "a leader is a field of style: forward",
-            )
+            yield errors.wrong(f"{where}.leader", field.name, _("a leader is a field of style: forward"))
 
 
 def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
@@ -343,9 +287,7 @@ def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         at = f"{where}.order.{state}"
         yield from errors.codes(field, (state, *onward), at)
         if state in onward:
-            yield errors.wrong(
-                at, field.name, f"«{state}» не идёт за собой", f'"{state}" does not follow itself'
-            )
+            yield errors.wrong(at, field.name, _('"{state}" does not follow itself').format(state=state))
         omitted = [
             far for near in onward for far in field.order.get(near, ()) if far not in onward and far != state
         ]
@@ -354,19 +296,19 @@ def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
             yield errors.wrong(
                 at,
                 field.name,
-                f"«{state}» и «{cyclic[0]}» идут друг за другом",
-                f'"{state}" and "{cyclic[0]}" follow each other',
+                _('"{state}" and "{cyclic}" follow each other').format(state=state, cyclic=cyclic[0]),
             )
         if omitted:
             yield errors.wrong(
                 at,
                 field.name,
-                f"за «{state}» через шаг идёт и «{omitted[0]}»: назовите и его",
-                f'"{omitted[0]}" follows "{state}" by a step: name it too',
+                _('"{omitted}" follows "{state}" by a step: name it too').format(
+                    omitted=omitted[0], state=state
+                ),
             )
     named = {*field.order, *(state for onward in field.order.values() for state in onward)}
     for code in field.codes:
         if code not in named:
             yield errors.wrong(
-                f"{where}.order", field.name, f"не сказано, где «{code}»", f'the place of "{code}" is missing'
+                f"{where}.order", field.name, _('the place of "{code}" is missing').format(code=code)
             )

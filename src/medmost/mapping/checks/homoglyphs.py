@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from medmost.domain.errors import Fatal
 from medmost.mapping.checks.errors import RuleErrors
+from medmost.translation import gettext as _
 
 _WORD = re.compile(r"[^\W\d_]+")
 
@@ -18,8 +19,9 @@ def doubtful(errors: RuleErrors, text: str, where: str, field: str) -> Iterator[
         yield errors.wrong(
             where,
             field,
-            f"в «{text}» лишние или необычные пробелы или буквы из двух знаков (не NFC)",
-            f'"{text}" holds needless or unusual spaces, or letters of two signs (not NFC)',
+            _('"{text}" holds needless or unusual spaces, or letters of two signs (not NFC)').format(
+                text=text
+            ),
         )
     for word in _WORD.findall(text):
         latin = "".join(char for char in word if char.isascii())
@@ -27,6 +29,7 @@ def doubtful(errors: RuleErrors, text: str, where: str, field: str) -> Iterator[
             yield errors.wrong(
                 where,
                 field,
-                f"в слове «{word}» и русские, и латинские буквы ({latin})",
-                f'the word "{word}" mixes Russian and Latin letters ({latin})',
+                _('the word "{word}" mixes Russian and Latin letters ({latin})').format(
+                    word=word, latin=latin
+                ),
             )

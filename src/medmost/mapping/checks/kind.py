@@ -11,6 +11,8 @@ from medmost.mapping.checks.errors import MOVED, RuleErrors
 from medmost.mapping.checks.examples import turns_back
 from medmost.mapping.compiler import lens_of
 from medmost.mapping.language import DataClass, FieldRule
+from medmost.translation import gettext as _
+from medmost.translation import pgettext
 
 RESOURCES = frozenset(
     """
@@ -61,19 +63,18 @@ def check_kind_settings(errors: RuleErrors, kinds: Sequence[str]) -> Iterator[Fa
     for index, resource in enumerate(rule.resources):
         if resource not in RESOURCES:
             yield errors.unknown(
-                f"$.fhir[{index}]", "", "ресурса FHIR R4", "FHIR R4 resource", resource, RESOURCES
+                f"$.fhir[{index}]", "", pgettext("kind", "FHIR R4 resource"), resource, RESOURCES
             )
     for name, kind in rule.parents.items():
         if kind not in kinds:
-            yield errors.unknown(f"$.parents.{name}", name, "типа данных", "data type", kind, kinds)
+            yield errors.unknown(f"$.parents.{name}", name, _("data type"), kind, kinds)
     if rule.expires is not None and _canon(errors, rule.expires) not in TIME_CANONS:
-        yield errors.wrong("$.expires", rule.expires, "это поле — не время", "this field is no time")
+        yield errors.wrong("$.expires", rule.expires, _("this field is no time"))
     if rule.source is not None and rule.source in rule.creates:
         yield errors.wrong(
             errors.blamed("$.creates", "$.source"),
             "",
-            f"в системе, из которой тип данных берётся ({rule.source}), ничего не создают",
-            f"nothing is created where the data type is taken from ({rule.source})",
+            _("nothing is created where the data type is taken from ({source})").format(source=rule.source),
             [rule.source.other],
         )
 
@@ -96,49 +97,37 @@ def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
     """Check that each key field is required, exists in both systems and is not a list."""
     rule = errors.rule
     if not rule.key or len(set(rule.key)) < len(rule.key):
-        yield errors.wrong(
-            "$.key", "", "ключ из разных полей обязателен", "a key of distinct fields is mandatory"
-        )
+        yield errors.wrong("$.key", "", _("a key of distinct fields is mandatory"))
     for index, name in enumerate(rule.key):
         field, where = errors.field(name), f"$.key[{index}]"
         if any(field.place(side) is None for side in BOTH):
-            yield errors.wrong(
-                where, name, "поле ключа нужно обеим системам", "a key field must be at both systems"
-            )
+            yield errors.wrong(where, name, _("a key field must be at both systems"))
         elif field.rows:
-            yield errors.wrong(where, name, "это поле не может быть ключом", "this field can be no key")
+            yield errors.wrong(where, name, _("this field can be no key"))
         elif not field.required:
             yield errors.wrong(
                 errors.blamed(where, errors.place_of(name, "required")),
                 name,
-                "поле ключа должно быть обязательным (required)",
-                "a key field must be required",
+                _("a key field must be required"),
             )
 
 
 def _check_patient(errors: RuleErrors) -> Iterator[Fatal]:
     rule = errors.rule
     if rule.personal and rule.patient is None:
-        yield errors.wrong(
-            "$.personal",
-            "",
-            "личный тип данных должен называть пациента (patient)",
-            "a personal data type must name its patient",
-        )
+        yield errors.wrong("$.personal", "", _("a personal data type must name its patient"))
     if rule.personal and len(rule.key) > 1 and rule.patient is not None and rule.patient not in rule.key:
         yield errors.wrong(
             "$.key",
             rule.patient,
-            "в ключе из нескольких полей нужен пациент: иначе будут связаны записи разных пациентов",
-            "a key of several fields needs the patient: otherwise different patients' records would match",
+            _("a key of several fields needs the patient: otherwise different patients' records would match"),
         )
     health = [field.name for field in rule.fields if field.data is DataClass.HEALTH]
     if health and not rule.personal:
         yield errors.wrong(
             errors.blamed(errors.place_of(health[0], "data"), "$.personal"),
             health[0],
-            "данные о здоровье передаются только по подключённым полисам: нужно personal: true",
-            "data about health crosses only for linked policies: personal: true is needed",
+            _("data about health crosses only for linked policies: personal: true is needed"),
         )
     if rule.patient is not None and (
         _canon(errors, rule.patient) != PATIENT_CANON or not errors.field(rule.patient).required
@@ -146,8 +135,7 @@ def _check_patient(errors: RuleErrors) -> Iterator[Fatal]:
         yield errors.wrong(
             "$.patient",
             rule.patient,
-            "пациента называет обязательное поле с номером полиса (as: policy number)",
-            "the patient is named by a required field with the policy number (as: policy number)",
+            _("the patient is named by a required field with the policy number (as: policy number)"),
         )
 
 
@@ -163,32 +151,21 @@ def _check_rejections(errors: RuleErrors) -> Iterator[Fatal]:
     sides = [side.value for side in BOTH]
     for code, side in errors.rule.refused_at().items():
         if side not in sides:
-            yield errors.wrong(
-                f"$.on_refused.{code}.at", "", "такой системы нет", "there is no such system", sides
-            )
+            yield errors.wrong(f"$.on_refused.{code}.at", "", _("there is no such system"), sides)
     for code, named in errors.rule.written_on_refusal().items():
         for name, value in named.items():
             field, where = errors.field(name), f"$.on_refused.{code}.{name}"
             if name in errors.rule.key:
-                yield errors.wrong(
-                    where, name, "отказ не меняет ключ записи", "a refusal does not change a record's key"
-                )
+                yield errors.wrong(where, name, _("a refusal does not change a record's key"))
             elif value is None:
                 if _canon(errors, name) != "text":
-                    yield errors.wrong(
-                        where,
-                        name,
-                        "слова отказа хранит только текст",
-                        "a refusal's words go into a text only",
-                    )
+                    yield errors.wrong(where, name, _("a refusal's words go into a text only"))
             elif field.codes:
                 yield from errors.codes(field, (value,), where)
             elif field.rows or not all(
                 turns_back(lens, value) for side in BOTH if (lens := lens_of(field, side))
             ):
-                yield errors.wrong(
-                    where, name, f"«{value}» — не значение этого поля", f'"{value}" is no value of this field'
-                )
+                yield errors.wrong(where, name, _('"{value}" is no value of this field').format(value=value))
 
 
 def _check_moves(errors: RuleErrors) -> Iterator[Fatal]:
@@ -197,7 +174,7 @@ def _check_moves(errors: RuleErrors) -> Iterator[Fatal]:
     for name in ("moved_from", "moved_to"):
         keyword = getattr(errors.rule, name)
         if keyword is not None and keyword not in words and any(suggest_spelling(keyword, words)):
-            yield errors.unknown(f"$.{name}", "", "слова обмена", "word of the exchange", keyword, words)
+            yield errors.unknown(f"$.{name}", "", _("word of the exchange"), keyword, words)
 
 
 def _canon(errors: RuleErrors, name: str) -> str | None:

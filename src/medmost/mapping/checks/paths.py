@@ -11,6 +11,7 @@ from medmost.domain.values.path_writer import Key, Keys, keys_of
 from medmost.mapping.checks.errors import RuleErrors
 from medmost.mapping.checks.homoglyphs import doubtful
 from medmost.mapping.language import FieldRule, Place, RowField
+from medmost.translation import gettext as _
 
 _HINT = ["name", "section.name", "list[key=value].name", "list[0]"]
 
@@ -30,9 +31,7 @@ def places(errors: RuleErrors, fields: Sequence[RowField], side: Side, where: st
             for name, text in place.last.items():
                 yield from _check_path(errors, text, field, f"{at}.last.{name}", taken)
         elif not place.writes:
-            yield errors.wrong(
-                f"{at}.writes", field.name, "строка пишется целиком", "a row is written as a whole"
-            )
+            yield errors.wrong(f"{at}.writes", field.name, _("a row is written as a whole"))
     yield from _check_positions(errors, fields, side, where)
     if where == "$.fields":
         yield from _envelope(errors, fields, side)
@@ -49,7 +48,7 @@ def _check_path(
 ) -> Iterator[Fatal]:
     steps = paths.parse(text)
     if steps is None:
-        yield errors.wrong(where, field.name, f"«{text}» — не путь", f'"{text}" is not a path', _HINT)
+        yield errors.wrong(where, field.name, _('"{text}" is not a path').format(text=text), _HINT)
         return
     yield from doubtful(errors, text, where, field.name)
     keys = keys_of(steps)
@@ -57,23 +56,18 @@ def _check_path(
         yield errors.wrong(
             where,
             field.name,
-            f"список «{text}» стоит на своём месте, а не в строке другого",
-            f'the list "{text}" has a place of its own, not one in a row of another',
+            _('the list "{text}" has a place of its own, not one in a row of another').format(text=text),
             _HINT[:2],
         )
     if any(_overlaps(keys, mark) for mark in _selector_paths(keys)):
         yield errors.wrong(
             where,
             field.name,
-            f"по месту «{text}» узнаётся сама строка: поля там быть не может",
-            f'the place "{text}" tells which row it is: no field can be there',
+            _('the place "{text}" tells which row it is: no field can be there').format(text=text),
         )
     if owner := _owner_of(keys, taken):
         yield errors.wrong(
-            where,
-            field.name,
-            f"место «{text}» занято полем {owner}",
-            f'the place "{text}" belongs to {owner}',
+            where, field.name, _('the place "{text}" belongs to {owner}').format(text=text, owner=owner)
         )
     taken[keys] = field.name
 
@@ -114,14 +108,15 @@ def _check_positions(
                 lists.setdefault((*keys[:depth], key[0]), {}).setdefault(key[1], []).append((index, field))
     for rows in lists.values():
         for row in sorted(rows)[:-1]:
-            if any(field.required or field.empty is not None for _, field in rows[row]):
+            if any(field.required or field.empty is not None for __, field in rows[row]):
                 continue
             (index, field), later = rows[row][0], rows[max(rows)][0][1].name
             yield errors.wrong(
                 f"{where}[{index}].{side}",
                 field.name,
-                f"без необязательного поля на его место сдвинется {later}: нужно required или empty",
-                f"without this optional field {later} would move to its place: it needs required or empty",
+                _(
+                    "without this optional field {later} would move to its place: it needs required or empty"
+                ).format(later=later),
             )
 
 
@@ -133,8 +128,7 @@ def _envelope(errors: RuleErrors, fields: Sequence[RowField], side: Side) -> Ite
                 yield errors.wrong(
                     f"$.fields[{index}].{side}",
                     field.name,
-                    f"«{text}» — слово обмена, а не поле записи",
-                    f'"{text}" is a word of the exchange, no field of a record',
+                    _('"{text}" is a word of the exchange, no field of a record').format(text=text),
                 )
 
 
@@ -150,17 +144,14 @@ def _constants(errors: RuleErrors, side: Side, taken: dict[Keys, str]) -> Iterat
             continue
         where, steps = f"$.constants[{index}]", paths.parse(constant.at)
         if steps is None or constant.at in errors.envelope[side]:
-            yield errors.wrong(
-                where, "", f"«{constant.at}» — не путь", f'"{constant.at}" is not a path', _HINT
-            )
+            yield errors.wrong(where, "", _('"{at}" is not a path').format(at=constant.at), _HINT)
             continue
         keys = keys_of(steps)
         if owner := _owner_of(keys, taken):
             yield errors.wrong(
                 where,
                 owner,
-                f"место постоянного значения «{constant.at}» занято полем {owner}",
-                f'the place of the constant "{constant.at}" belongs to {owner}',
+                _('the place of the constant "{at}" belongs to {owner}').format(at=constant.at, owner=owner),
             )
         taken[keys] = constant.at
 
@@ -172,17 +163,16 @@ def _direction(errors: RuleErrors, field: FieldRule, place: Place, side: Side, w
         yield errors.wrong(
             f"{where}.writes",
             field.name,
-            f"не писать можно только туда, откуда поле берётся (source: {side})",
-            f"only the side that rules a field may go unwritten (source: {side})",
+            _("only the side that rules a field may go unwritten (source: {system})").format(system=side),
         )
     if not place.writes and place.copies:
-        yield errors.wrong(
-            f"{where}.copies", field.name, "копий без записи нет", "what is not written has no copies"
-        )
+        yield errors.wrong(f"{where}.copies", field.name, _("what is not written has no copies"))
     if place.writes == (place.reason is not None):
         yield errors.wrong(
             where,
             field.name,
-            "у поля, которое не пишут (writes: false), и только у него указывают почему (reason: {ru, en})",
-            "a field that is not written (writes: false), and only such a one, says why (reason: {ru, en})",
+            _(
+                "a field that is not written (writes: false), and only such a one, says why (reason: "
+                "{ru, en})"
+            ),
         )

@@ -20,6 +20,7 @@ from medmost.mapping.checks.paths import places
 from medmost.mapping.clinical_parts import unknown_parts, with_system_members
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.language import KindRule
+from medmost.translation import gettext as _
 
 
 class KindChecker:
@@ -59,26 +60,21 @@ class KindChecker:
             yield errors.wrong(
                 "$.kind",
                 "",
-                f"тип данных «{rule.kind}» в файле другого имени",
-                f'the data type "{rule.kind}" stands in a file of another name',
+                _('the data type "{kind}" stands in a file of another name').format(kind=rule.kind),
                 [errors.located.path.stem],
             )
         for keyword in ("kind", "collection"):
             if not (name := getattr(rule, keyword)).replace("-", "_").isidentifier() or not name.isascii():
                 yield errors.wrong(
-                    f"$.{keyword}",
-                    "",
-                    f"имя «{name}»: латинские буквы, цифры, -",
-                    f'name "{name}": latin letters, digits, -',
+                    f"$.{keyword}", "", _('name "{name}": latin letters, digits, -').format(name=name)
                 )
         if not rule.fields:
-            yield errors.wrong("$.fields", "", "у типа данных нет полей", "the data type has no fields")
+            yield errors.wrong("$.fields", "", _("the data type has no fields"))
         for side, part in unknown_parts(rule):
             yield errors.wrong(
                 f"$.clinical_parts.{side}",
                 "",
-                f"clinical_parts: ни одно поле не читается из части «{part}»",
-                f'clinical_parts: no field is read from the part "{part}"',
+                _('clinical_parts: no field is read from the part "{part}"').format(part=part),
             )
         yield from _check_duplicates(errors)
         yield from fields(errors)
@@ -94,7 +90,7 @@ def _check_duplicates(errors: RuleErrors) -> Iterator[Fatal]:
     for index, field in enumerate(errors.rule.fields):
         if field.name in names:
             where = f"$.fields[{index}]"
-            yield errors.wrong(where, field.name, "поле описано дважды", "the field is described twice")
+            yield errors.wrong(where, field.name, _("the field is described twice"))
         names.append(field.name)
 
 
@@ -103,16 +99,18 @@ def family(files: Iterable[tuple[KindRule, YamlSource]]) -> list[Fatal]:
     """Return the conflicts between kinds. A duplicate is reported in the later file."""
     failures: list[Fatal] = []
     loaded = list(files)
-    kinds = {rule.kind: rule for rule, _ in loaded}
+    kinds = {rule.kind: rule for rule, __ in loaded}
     collections: dict[str, str] = {}
     for rule, located in loaded:
         errors = RuleErrors(rule, located)
         if (other := collections.setdefault(rule.collection, rule.kind)) != rule.kind:
-            ru, en = (
-                f"собрание уже у типа данных «{other}»",
-                f'the collection belongs to the data type "{other}"',
+            failures.append(
+                errors.wrong(
+                    "$.collection",
+                    "",
+                    _('the collection belongs to the data type "{other}"').format(other=other),
+                )
             )
-            failures.append(errors.wrong("$.collection", "", ru, en))
         for name, parent in rule.parents.items():
             if parent in kinds and (error := _check_parent(errors, name, kinds[parent])) is not None:
                 failures.append(error)
@@ -126,8 +124,9 @@ def _check_parent(errors: RuleErrors, name: str, parent: KindRule) -> Fatal | No
         return errors.wrong(
             where,
             name,
-            f"у типа данных «{parent.kind}» ключ из нескольких полей: им не назвать родителя",
-            f'the data type "{parent.kind}" has a key of several fields: no single one names a parent',
+            _('the data type "{kind}" has a key of several fields: no single one names a parent').format(
+                kind=parent.kind
+            ),
         )
     child_types, parent_types = _canons(errors.rule, name), _canons(parent, parent.key[0])
     if child_types == parent_types:
@@ -136,9 +135,10 @@ def _check_parent(errors: RuleErrors, name: str, parent: KindRule) -> Fatal | No
     return errors.wrong(
         where,
         name,
-        f"поле рода {type_names[0]} не называет тип данных «{parent.kind}»: его ключ рода {type_names[1]}",
-        f'a field of sort {type_names[0]} does not name the data type "{parent.kind}": '
-        f"its key is of sort {type_names[1]}",
+        _(
+            'a field of sort {type_name} does not name the data type "{kind}": '
+            "its key is of sort {other_type_name}"
+        ).format(type_name=type_names[0], kind=parent.kind, other_type_name=type_names[1]),
     )
 
 

@@ -13,6 +13,7 @@ from psycopg.conninfo import conninfo_to_dict
 
 from medmost.domain.errors import Unusable
 from medmost.store.backends import postgresql_arrays
+from medmost.translation import gettext as _
 
 SILENT_SECONDS = 10.0
 """A process that is silent this long during a transaction is presumed suspended or unreachable."""
@@ -119,7 +120,7 @@ class Server:
         if first == connection.info.backend_pid:
             return  # a direct connection: a pooler reports a process ID of its own
         with self._dial() as other:
-            for _ in range(POOLING_PROBES):
+            for __ in range(POOLING_PROBES):
                 if _session_pid(connection) != first or _session_pid(other) == first:
                     raise shared_sessions()
 
@@ -215,18 +216,20 @@ def server_trouble(error: psycopg.Error, *, disconnected: bool = False) -> BaseE
     if isinstance(error, _FULL):
         return Unusable(
             "MM-STATE-WRITE",
-            f"Сервер PostgreSQL не может записать данные ({_words(error)}): проверьте место на его диске",
-            f"the PostgreSQL server cannot write to the database ({_words(error)}): "
-            "check the free space on its disk",
+            _(
+                "the PostgreSQL server cannot write to the database ({words}): "
+                "check the free space on its disk"
+            ).format(words=_words(error)),
         )
     if disconnected or isinstance(
         error, (psycopg.OperationalError, errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction)
     ):
         return Unusable(
             "MM-STATE-SERVER",
-            f"Сервер PostgreSQL не принимает работу ({_words(error)}): проверьте state.url, сервер и права",
-            f"the PostgreSQL server is not accepting queries ({_words(error)}): "
-            "check state.url, the server and the database user's privileges",
+            _(
+                "the PostgreSQL server is not accepting queries ({words}): "
+                "check state.url, the server and the database user's privileges"
+            ).format(words=_words(error)),
         )
     return error
 
@@ -234,58 +237,58 @@ def server_trouble(error: psycopg.Error, *, disconnected: bool = False) -> BaseE
 def contended(error: psycopg.Error) -> Unusable:
     return Unusable(
         "MM-STATE-CONTENDED",
-        f"Строки базы данных слишком долго заблокированы другими транзакциями ({_words(error)}): "
-        "проверьте блокировки на сервере",
-        f"other transactions have locked state rows for too long ({_words(error)}): "
-        "check the locks on the server",
+        _(
+            "other transactions have locked state rows for too long ({words}): check the locks on the server"
+        ).format(words=_words(error)),
     )
 
 
 def name_lost(name: str) -> Unusable:
     return Unusable(
         "MM-STATE-NAME",
-        f"Связь с PostgreSQL прервалась, и имя «{name}» занял другой процесс: повторите команду",
-        f"the connection to PostgreSQL was lost and another process is {name} by now: retry the command",
+        _(
+            "the connection to PostgreSQL was lost and another process is {name} by now: retry the command"
+        ).format(name=name),
     )
 
 
 def wrong_encoding(encoding: str | None) -> Unusable:
     return Unusable(
         "MM-STATE-ENCODING",
-        f"База PostgreSQL создана в кодировке {encoding}, а нужна UTF8: "
-        "создайте её заново (createdb --encoding=UTF8 --template=template0)",
-        f"the PostgreSQL database uses the encoding {encoding}, but UTF8 is required: "
-        "create it again (createdb --encoding=UTF8 --template=template0)",
+        _(
+            "the PostgreSQL database uses the encoding {encoding}, but UTF8 is required: "
+            "create it again (createdb --encoding=UTF8 --template=template0)"
+        ).format(encoding=encoding),
     )
 
 
 def shared_sessions() -> Unusable:
     return Unusable(
         "MM-STATE-POOLER",
-        "Пул соединений (например, PgBouncer) работает в режиме transaction или statement, а medmost нужны "
-        "блокировки уровня сеанса: задайте pool_mode = session или укажите в state.url сам сервер",
-        "the connection pooler (such as PgBouncer) runs in transaction or statement mode, but medmost needs "
-        "session-level locks: set pool_mode = session, or point state.url at the server itself",
+        _(
+            "the connection pooler (such as PgBouncer) runs in transaction or statement mode, but medmost "
+            "needs session-level locks: set pool_mode = session, or point state.url at the server itself"
+        ),
     )
 
 
 def rolled_back() -> Unusable:
     return Unusable(
         "MM-STATE-ROLLBACK",
-        "Сервер PostgreSQL сменился или потерял последние транзакции: при следующем подключении "
-        "medmost выполнит восстановление и приостановит отправку",
-        "the PostgreSQL server has changed or lost its latest transactions: when medmost connects again, "
-        "it will recover and pause sending",
+        _(
+            "the PostgreSQL server has changed or lost its latest transactions: "
+            "when medmost connects again, it will recover and pause sending"
+        ),
     )
 
 
 def unknown_commit(error: psycopg.Error) -> Unusable:
     return Unusable(
         "MM-STATE-COMMIT",
-        f"Неизвестно, принял ли сервер PostgreSQL последнюю запись ({_words(error)}): "
-        "проверьте результат, прежде чем повторять действие",
-        f"it is unknown whether the PostgreSQL server applied the last commit ({_words(error)}): "
-        "check the result before you repeat the action",
+        _(
+            "it is unknown whether the PostgreSQL server applied the last commit ({words}): "
+            "check the result before you repeat the action"
+        ).format(words=_words(error)),
     )
 
 

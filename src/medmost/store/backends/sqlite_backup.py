@@ -13,6 +13,8 @@ from medmost.domain.errors import Fatal
 from medmost.files.access import SQLITE_SUFFIXES, inherit_owner, reason
 from medmost.operations.progress import Progress, no_progress
 from medmost.store.backends.sqlite_errors import damaged
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 _PAGES_PER_STEP = 4096
 _HEADER = b"SQLite format 3\0"
@@ -42,7 +44,7 @@ def back_up(state: Path, target: Path, progress: Progress = no_progress) -> None
     except (OSError, sqlite3.Error) as error:
         if getattr(error, "sqlite_errorcode", 0) & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB):
             raise damaged(state) from error
-        raise _not_written(*reason(target, error)) from error
+        raise _not_written(reason(target, error)) from error
     finally:
         if unfinished is not None:
             with suppress(OSError):
@@ -53,17 +55,14 @@ def _check_target(state: Path, target: Path) -> None:
     """Reject a target that is the database itself, or an existing file that is not an earlier backup."""
     own_files = {Path(f"{state.resolve()}{suffix}") for suffix in SQLITE_SUFFIXES}
     if target.resolve() in own_files or (target.exists() and target.samefile(state)):
-        raise _not_written(f"{target} — файл самой базы данных", f"{target} is the state database itself")
+        raise _not_written(_("{target} is the state database itself").format(target=target))
     if not target.exists():
         return
     if target.is_file() or target.is_dir():  # a directory fails to open, which gives a more specific message
         with target.open("rb") as file:
             if file.read(len(_HEADER)) in (b"", _HEADER):
                 return
-    raise _not_written(
-        f"{target} уже существует и не является резервной копией",
-        f"{target} exists and is not a database backup",
-    )
+    raise _not_written(_("{target} exists and is not a database backup").format(target=target))
 
 
 def _copy(state: Path, copy: Path, progress: Progress) -> None:
@@ -116,13 +115,9 @@ def keep_before_update(state: Path) -> Path:
         inherit_owner(unfinished)
         unfinished.replace(backup)
     except (OSError, sqlite3.Error) as error:
-        raise _not_written(*reason(unfinished, error)) from error
+        raise _not_written(reason(unfinished, error)) from error
     return backup
 
 
-def _not_written(ru: str, en: str) -> Fatal:
-    return Fatal(
-        "MM-STATE-BACKUP",
-        f"Не удалось записать резервную копию: {ru}",
-        f"the backup could not be written: {en}",
-    )
+def _not_written(message: Message) -> Fatal:
+    return Fatal("MM-STATE-BACKUP", _("the backup could not be written: {reason}").format(reason=message))

@@ -7,6 +7,8 @@ from pathlib import Path
 
 from medmost.domain.errors import Fatal, Unusable
 from medmost.files.access import reason
+from medmost.translation import EMPTY
+from medmost.translation import gettext as _
 
 _DAMAGED = {sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB}
 _UNUSABLE = {
@@ -26,15 +28,15 @@ def file_trouble(path: Path, error: BaseException | None) -> Unusable | None:
     if code == sqlite3.SQLITE_BUSY:
         return Unusable(
             "MM-STATE-CONTENDED",
-            f"Другая программа слишком долго блокирует базу данных {path.name}: закройте её",
-            f"another program has locked the state database {path.name} for too long: close it",
+            _("another program has locked the state database {path} for too long: close it").format(
+                path=path.name
+            ),
         )
     if code in _UNUSABLE:
-        ru, en = reason(path, error, ours=True) if isinstance(error, Exception) else ("", "")
+        message = reason(path, error, ours=True) if isinstance(error, Exception) else EMPTY
         return Unusable(
             "MM-STATE-WRITE",
-            f"Не удалось прочитать или записать базу данных: {ru}",
-            f"the state database cannot be read or written: {en}",
+            _("the state database cannot be read or written: {reason}").format(reason=message),
         )
     return None
 
@@ -47,15 +49,12 @@ def is_io_error(error: BaseException) -> bool:
 def damaged(path: Path) -> Unusable:
     return Unusable(
         "MM-STATE-DAMAGED",
-        f"База данных {path.name} повреждена: восстановите её командой medmost restore",
-        f"the state database {path.name} is damaged: restore it with medmost restore",
+        _("the state database {path} is damaged: restore it with medmost restore").format(path=path.name),
     )
 
 
 def by_its_own_means() -> Fatal:
     return Fatal(
         "MM-STATE-DUMP",
-        "База данных хранится в PostgreSQL: создавайте резервные копии через pg_dump, "
-        "восстанавливайте через pg_restore",
-        "the database is in PostgreSQL: use pg_dump and pg_restore to back it up and restore it",
+        _("the database is in PostgreSQL: use pg_dump and pg_restore to back it up and restore it"),
     )

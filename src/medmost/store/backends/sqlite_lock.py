@@ -13,6 +13,7 @@ import structlog
 
 from medmost.domain.errors import Fatal
 from medmost.files.access import inherit_owner, make_directory, reason
+from medmost.translation import gettext as _
 
 UPDATES = b"updates"
 """The contents of the lock file while its holder is upgrading the database."""
@@ -44,7 +45,7 @@ class StateLock:
             new = not self._path.exists()
             handle = os.open(self._path, os.O_RDWR | os.O_CREAT, 0o600)
         except OSError as error:
-            raise Fatal("MM-STATE-WRITE", *reason(self._path, error, ours=True)) from error
+            raise Fatal("MM-STATE-WRITE", reason(self._path, error, ours=True)) from error
         if new:
             inherit_owner(self._path)
         try:
@@ -55,15 +56,14 @@ class StateLock:
             if updates:
                 raise Fatal(
                     "MM-STATE-BUSY",
-                    "Другой процесс medmost обновляет базу данных, это может занять несколько минут: "
-                    "повторите позже",
-                    "another medmost process is upgrading the database, which can take several minutes: "
-                    "try again later",
+                    _(
+                        "another medmost process is upgrading the database, which can take several minutes: "
+                        "try again later"
+                    ),
                 ) from None
             raise Fatal(
                 "MM-STATE-BUSY",
-                "База данных уже открыта другим процессом medmost: остановите его или обратитесь к нему",
-                "another medmost process has the database open: stop it or send the command to it",
+                _("another medmost process has the database open: stop it or send the command to it"),
             ) from None
         os.ftruncate(handle, 0)  # a killed process may have left its marker
         if for_command:

@@ -21,12 +21,13 @@ from medmost.store.history.journal_chain import (
     START,
     ChainCheck,
     ConfirmedHead,
-    Fault,
     chain,
     format_utc_time,
 )
 from medmost.store.rows import put
 from medmost.store.transaction import Deferred, Rows, Transaction
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 CHAIN_START_PREFIX = "journal.cut."
 LATEST = 1e18  # later than any entry
@@ -204,12 +205,12 @@ def checkpoint(tx: Transaction, cipher: Cipher, at: float) -> None:
     put(tx, "checkpoint", "at", at=at, heads=payload.decode(), signature=cipher.sign(payload))
 
 
-def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = ()) -> list[Fault]:
+def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = ()) -> list[Message]:
     """Verify the chains and their checkpoints, and return the faults. The list is empty if they are intact.
 
     `outside` contains the chain heads from checkpoints that were stored externally.
     """
-    faults: list[Fault] = []
+    faults: list[Message] = []
     heads = [*outside]
     for at, body, signature in tx.execute("SELECT at, heads, signature FROM checkpoint ORDER BY at"):
         if cipher.signed(body.encode(), signature, at):
@@ -221,9 +222,8 @@ def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = (
         else:
             when = format_utc_time(at)
             faults.append(
-                Fault(
-                    f"контрольная точка {when} изменена или подписана другим ключом",
-                    f"the checkpoint of {when} was changed, or its signature is of another key",
+                _("the checkpoint of {when} was changed, or its signature is of another key").format(
+                    when=when
                 )
             )
     check = ChainCheck(chain_starts(tx, cipher), heads)
@@ -357,7 +357,7 @@ def _matching(
             ["act = ''", *(filter_.textual for filter_ in filters)],
             [value for filter_ in filters for value in filter_.textual_values],
         ).fetchall()
-    return [entry for _, entry in sorted(dict.fromkeys(rows), key=lambda row: -row[0])[:limit]]
+    return [entry for __, entry in sorted(dict.fromkeys(rows), key=lambda row: -row[0])[:limit]]
 
 
 def pair_version(tx: Transaction, pair: int) -> str:

@@ -10,15 +10,11 @@ from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from typing import NamedTuple
 
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
 START = bytes(32)
 """The hash that precedes a writer's first entry."""
-
-
-class Fault(NamedTuple):
-    """A verification failure, described in Russian and English."""
-
-    ru: str
-    en: str
 
 
 class ConfirmedHead(NamedTuple):
@@ -57,7 +53,7 @@ class ChainCheck:
     """
 
     def __init__(self, beginnings: Mapping[str, tuple[int, bytes]], heads: Iterable[ConfirmedHead]) -> None:
-        self.faults: list[Fault] = []
+        self.faults: list[Message] = []
         self.entries = 0
         self._chains = {writer: _Chain(seq, digest) for writer, (seq, digest) in beginnings.items()}
         for head in heads:
@@ -81,16 +77,18 @@ class ChainCheck:
         expected = state.seq + 1
         if seq < expected:
             self._report(
-                f"{writer}: лишняя запись {seq}, такой номер уже был",
-                f"{writer}: entry {seq} was added, its sequence number already exists",
+                _("{writer}: entry {seq} was added, its sequence number already exists").format(
+                    writer=writer, seq=seq
+                )
             )
             return
         if seq > expected:
             self._report_removed(writer, expected, seq - 1)
         elif chain(state.hash, text) != digest:
             self._report(
-                f"{writer}: запись {seq} изменена, она не продолжает предыдущую",
-                f"{writer}: entry {seq} was changed, its hash does not match the chain",
+                _("{writer}: entry {seq} was changed, its hash does not match the chain").format(
+                    writer=writer, seq=seq
+                )
             )
         state.seq, state.hash = seq, digest
         head = state.heads.pop(seq, None)
@@ -99,7 +97,7 @@ class ChainCheck:
                 self._report_rewritten(state, head)
             state.confirmed = seq
 
-    def finish(self, *, all_confirmed: bool = False) -> list[Fault]:
+    def finish(self, *, all_confirmed: bool = False) -> list[Message]:
         """Check for truncated chains, and return all faults.
 
         Set `all_confirmed` if the last checkpoint should cover every entry. Any entries after it are then
@@ -111,28 +109,29 @@ class ChainCheck:
                 last = max(later, key=lambda head: head.seq)
                 when = format_utc_time(min(head.at for head in later))
                 self._report(
-                    f"{writer}: конец отрезан, нет записей {state.seq + 1}–{last.seq}: "
-                    f"они были в контрольной точке {when}",
-                    f"{writer}: the end was cut off, entries {state.seq + 1}–{last.seq} are missing: "
-                    f"the checkpoint of {when} had them",
+                    _(
+                        "{writer}: the end was cut off, entries {seq}–{last_seq} are missing: "
+                        "the checkpoint of {when} had them"
+                    ).format(writer=writer, seq=state.seq + 1, last_seq=last.seq, when=when)
                 )
             elif all_confirmed and state.seq > state.confirmed:
                 span = f"{state.confirmed + 1}–{state.seq}"
                 self._report(
-                    f"{writer}: записи {span} добавлены, в последней контрольной точке их нет",
-                    f"{writer}: entries {span} were added, the last checkpoint does not have them",
+                    _("{writer}: entries {span} were added, the last checkpoint does not have them").format(
+                        writer=writer, span=span
+                    )
                 )
         return self.faults
 
-    def _report(self, ru: str, en: str) -> None:
-        self.faults.append(Fault(ru, en))
+    def _report(self, message: Message) -> None:
+        self.faults.append(message)
 
     def _report_removed(self, writer: str, first: int, last: int) -> None:
         if first == last:
-            self._report(f"{writer}: запись {first} удалена", f"{writer}: entry {first} was removed")
+            self._report(_("{writer}: entry {first} was removed").format(writer=writer, first=first))
             return
         self._report(
-            f"{writer}: записи {first}–{last} удалены", f"{writer}: entries {first}–{last} were removed"
+            _("{writer}: entries {first}–{last} were removed").format(writer=writer, first=first, last=last)
         )
 
     def _report_rewritten(self, state: _Chain, head: ConfirmedHead) -> None:
@@ -145,8 +144,8 @@ class ChainCheck:
         state.rewritten = True
         when, first = format_utc_time(head.at), min(state.confirmed + 1, head.seq)
         self._report(
-            f"{head.writer}: записи {first}–{head.seq} не те, что были в контрольной точке {when}: "
-            "их изменили, удалили или добавили и пересчитали отпечатки",
-            f"{head.writer}: entries {first}–{head.seq} do not match the checkpoint of {when}: "
-            "some were changed, removed or added and the hashes were recomputed",
+            _(
+                "{writer}: entries {first}–{seq} do not match the checkpoint of {when}: "
+                "some were changed, removed or added and the hashes were recomputed"
+            ).format(writer=head.writer, first=first, seq=head.seq, when=when)
         )

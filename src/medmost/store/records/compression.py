@@ -18,6 +18,7 @@ from typing import Final
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 TABLE: Final = "body_dictionary"
 MARKER: Final = b"\xc1"
@@ -68,8 +69,7 @@ def expand(tx: Transaction, cipher: Cipher, body: bytes) -> bytes:
         if row is None:
             raise Fatal(
                 "MM-STATE-DAMAGED",
-                f"Словарь сжатия {id_.hex()} отсутствует в базе данных",
-                f"compression dictionary {id_.hex()} in the state database is missing",
+                _("compression dictionary {id} in the state database is missing").format(id=id_.hex()),
             )
         _loaded[id_] = cipher.open(TABLE, id_.hex(), None, row[0])
     return zlib.decompressobj(-WINDOW_BITS, zdict=_loaded[id_]).decompress(body[1 + ID_BYTES :])

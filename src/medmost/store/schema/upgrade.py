@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from medmost.domain.errors import Fatal
 from medmost.store.backends.sqlite_backup import keep_before_update
 from medmost.store.backends.sqlite_lock import updating
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     import psycopg
@@ -244,8 +245,8 @@ def _migrate(
 def _newer_schema_error(current: str) -> Fatal:
     return Fatal(
         "MM-STATE-NEWER",
-        f"База данных версии {current} создана более новой программой: обновите medmost "
-        "или восстановите резервную копию, созданную до обновления (medmost restore)",
-        f"the state database has revision {current}, written by a newer medmost: upgrade medmost "
-        "or restore the backup created before the upgrade (medmost restore)",
+        _(
+            "the state database has revision {current}, written by a newer medmost: "
+            "upgrade medmost or restore the backup created before the upgrade (medmost restore)"
+        ).format(current=current),
     )

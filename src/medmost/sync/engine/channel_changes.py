@@ -24,6 +24,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS
+from medmost.translation import gettext as _
 
 G = Side.GOSUSLUGI
 BATCH = 500
@@ -51,11 +52,10 @@ def _channel_changed_error(kind: str, stored: str, configured: str) -> Fatal:
     commands = f"medmost stage set {kind} stopped; medmost channel forget {kind}"
     return Fatal(
         "MM-CHANNEL-CHANGED",
-        f"записи типа данных {kind} связаны с Госуслугами через канал {stored}, "
-        f"а в systems.toml теперь {configured}: "
-        f"верните прежний канал или забудьте эту сторону: {commands}",
-        f"records of {kind} are paired with Gosuslugi through the channel {stored}, but systems.toml "
-        f"specifies {configured}: restore the previous channel, or reset that side: {commands}",
+        _(
+            "records of {kind} are paired with Gosuslugi through the channel {stored}, but systems.toml "
+            "specifies {configured}: restore the previous channel, or reset that side: {commands}"
+        ).format(kind=kind, stored=stored, configured=configured, commands=commands),
     )
 
 
@@ -87,9 +87,9 @@ def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tu
     if stages.stages(tx)[kind].stage != Stage.STOPPED or deliveries.any_in_flight(tx, kind, G.value):
         raise Fatal(
             "MM-CHANNEL-BUSY",
-            f"Сначала остановите тип данных (medmost stage set {kind} stopped) и дождитесь конца "
-            "отправленных запросов",
-            f"stop the data type (medmost stage set {kind} stopped) and wait for its requests to finish",
+            _(
+                "stop the data type (medmost stage set {kind} stopped) and wait for its requests to finish"
+            ).format(kind=kind),
         )
     ids = pairs.ids_at_side(tx, kind, G.value, after, BATCH)
     work = UnitOfWork(tx, context, "channel.forget")

@@ -26,6 +26,7 @@ from medmost.sync.guards.environment import Canary
 from medmost.sync.guards.held_fields import reload_holds
 from medmost.sync.pairs.context import Limits
 from medmost.systems.adapter.definition.language import SystemFile
+from medmost.translation import gettext as _
 
 log = structlog.get_logger()
 LIMITS: Final = "limits"
@@ -90,7 +91,7 @@ class LiveSettings:
         )
         # Ignore poll requests before startup, because startup polls everything.
         if poll_request is not None and poll_request != self._poll_request and self._engine.running:
-            _, kinds = msgspec.json.decode(poll_request, type=tuple[float, list[str]])
+            __, kinds = msgspec.json.decode(poll_request, type=tuple[float, list[str]])
             for side in BOTH:
                 self._engine.poll_now(side, kinds)
         self._poll_request = poll_request
@@ -147,9 +148,10 @@ def canaries_of(config: Config, kinds: Iterable[str]) -> dict[Side, Canary]:
             names = ", ".join(kinds)
             raise Fatal(
                 "MM-CFG-VALUE",
-                f"systems.toml: systems.{side}.canary: типа данных «{canary.kind}» нет; есть: {names}",
-                f"systems.toml: systems.{side}.canary: unknown data type `{canary.kind}`; "
-                f"available types: {names}",
+                _(
+                    "systems.toml: systems.{system}.canary: unknown data type `{kind}`; available types: "
+                    "{names}"
+                ).format(system=side, kind=canary.kind, names=names),
             )
     return canaries
 

@@ -24,6 +24,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 from medmost.systems.error_mapping import RESPONSE_TOO_LARGE
+from medmost.translation import gettext as _
 
 log = structlog.get_logger()
 PROBE_SECONDS, OUTAGE_PROBE_SECONDS = 5.0, 2.0
@@ -182,7 +183,7 @@ def _is_outage(error: MedmostError) -> bool:
 
 
 def _no_response_error(side: Side) -> Transient:
-    return Transient("MM-SYS-DOWN", f"Система {side} не отвечает", f"{side} does not answer", arrived=False)
+    return Transient("MM-SYS-DOWN", _("{system} does not answer").format(system=side), arrived=False)
 
 
 def _end_outage(tx: Transaction, side: Side) -> None:

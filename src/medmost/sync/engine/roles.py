@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from medmost.domain.errors import Fatal
+from medmost.translation import gettext as _
 
 ROLES = ("poll", "receive", "relay", "deliver", "schedule", "audit", "notify", "console")
 ALL = frozenset(ROLES)
@@ -19,7 +20,6 @@ def parse(text: str) -> frozenset[str]:
         names = ", ".join(unknown) or "–"
         raise Fatal(
             "MM-CLI-ROLES",
-            f"Такой роли нет: {names}. Есть: {', '.join(ROLES)}",
-            f"unknown role: {names}. Available roles: {', '.join(ROLES)}",
+            _("unknown role: {names}. Available roles: {roles}").format(names=names, roles=", ".join(ROLES)),
         )
     return frozenset(roles)

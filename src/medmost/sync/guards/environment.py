@@ -28,6 +28,7 @@ from medmost.sync.guards.brakes import (
 )
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
+from medmost.translation import gettext as _
 
 ENVIRONMENT = "environment"
 
@@ -119,10 +120,10 @@ def verify_environment(tx: Transaction, configured: str) -> None:
     if brakes.environment(configured, stored, {}).stops:
         raise Fatal(
             "MM-STATE-ENVIRONMENT",
-            f"База данных создана для среды «{stored}», а в настройках указана «{configured}»: "
-            "нужна своя папка настроек и своя база",
-            f"the database was created for environment `{stored}`, but the settings specify `{configured}`; "
-            "use a separate configuration directory and database for each environment",
+            _(
+                "the database was created for environment `{stored}`, but the settings specify "
+                "`{configured}`; use a separate configuration directory and database for each environment"
+            ).format(stored=stored, configured=configured),
         )
     if stored is None:
         settings.set_setting(tx, ENVIRONMENT, configured)

@@ -10,6 +10,7 @@ from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.held_records import RECORD_FAILED, failed_forms
 from medmost.domain.record import Observation
 from medmost.sync.inbound.ingest import IngestResult
+from medmost.translation import gettext as _
 
 MAX_SKIPPED_RECORDS: Final = 10
 """If more records of one batch cannot even be held, the cause is not in the records, and the batch fails."""
@@ -45,8 +46,9 @@ class IsolatedIngest:
             return None
         return Transient(
             RECORD_FAILED,
-            f"из-за внутренней ошибки пропущено записей: {len(self.skipped)}; подробности в журнале работы",
-            f"records skipped because of an internal error: {len(self.skipped)}; see the log for details",
+            _("records skipped because of an internal error: {count}; see the log for details").format(
+                count=len(self.skipped)
+            ),
         )
 
     async def _hold(self, observation: Observation, error: Exception) -> IngestResult:

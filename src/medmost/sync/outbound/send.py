@@ -18,6 +18,8 @@ from medmost.sync.outbound.schema_check import SchemaCheck, is_outdated
 from medmost.systems.contract import Accepted, System, Unready, Write
 from medmost.systems.error_mapping import local_limit_error, lost_response_error
 from medmost.systems.http.limits import request_purpose
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 FATAL_RETRY_SECONDS = 15.0
 
@@ -103,7 +105,7 @@ async def send(
     except Exception as raised:
         event = "a delivery cannot be sent, holding it as a dead letter"
         failures.report(raised, event, RECORD_FAILED, system=request.side.value, pair=request.pair)
-        error = Transient(RECORD_FAILED, "внутренняя ошибка при отправке", "an internal error while sending")
+        error = Transient(RECORD_FAILED, _("an internal error while sending"))
     return Outcome(flight=request, what=SendResult.WAIT, error=error)
 
 
@@ -136,7 +138,7 @@ def _retry_later(request: Request, error: Fatal | Stale) -> Outcome:
     If the system rejects the credentials, the delivery waits until an operator fixes them. A create or a
     search has no expected version, so a `Stale` error for either is treated as temporary.
     """
-    transient = Transient(error.code, error.ru, error.en, retry_after=FATAL_RETRY_SECONDS, arrived=False)
+    transient = Transient(error.code, Message.of(error), retry_after=FATAL_RETRY_SECONDS, arrived=False)
     return Outcome(flight=request, what=SendResult.WAIT, error=transient)
 
 

@@ -26,6 +26,7 @@ from medmost.sync.outbound.send import Outcome, Request
 from medmost.sync.pairs.context import Context
 from medmost.systems.gosuslugi.events import StatusEvents, order_from_message_id
 from medmost.systems.gosuslugi.smev3 import Smev3Response
+from medmost.translation import gettext as _
 
 log = structlog.get_logger()
 G: Final = Side.GOSUSLUGI
@@ -96,8 +97,7 @@ def apply_reply(tx: Transaction, context: Context, answer: Smev3Response) -> boo
     rejection = answer.refusal
     error = Refused(
         "MM-SMEV-REFUSED",
-        "портал отказал в статусе заявления",
-        "the portal rejected the status update for the service request",
+        _("the portal rejected the status update for the service request"),
         said="MM-SMEV-REFUSED",
         reason=rejection,
     )

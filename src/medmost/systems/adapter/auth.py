@@ -17,6 +17,7 @@ from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient, SystemResponse, encode_json
 from medmost.systems.http.tokens import Grant
 from medmost.systems.settings import EmiasSettings
+from medmost.translation import gettext as _
 
 UNKNOWN_LIFE = 300.0
 """The default token lifetime in seconds.
@@ -149,9 +150,7 @@ def _grant(login: Login, response: SystemResponse, token: Any) -> Grant:
     seconds = None if lifetime_path is None else path_reader(lifetime_path)(response.object())
     value = str(token) if isinstance(token, str | int) else ""
     if not value:
-        raise invalid_response_error(
-            response.side, "the token response has no token", "в ответе нет токена доступа"
-        )
+        raise invalid_response_error(response.side, _("the token response has no token"))
     value = f"{login.scheme} {value}" if login.scheme is not None else value
     known = isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0
     return Grant(value, float(seconds) if known else UNKNOWN_LIFE)  # type: ignore[arg-type]  # `known` implies a number

@@ -31,6 +31,7 @@ from medmost.systems.http.client import (
 )
 from medmost.systems.http.limits import Operation
 from medmost.systems.http.urls import query, segment
+from medmost.translation import gettext as _
 
 _ID = re.compile(r"([^/?]+)(?:/_history/[^/?]*)?(?:\?.*)?$")
 """The ID at the end of a URL, optionally followed by a version."""
@@ -127,9 +128,7 @@ class Requests:
         )
         results = path_reader(words.answers)((await self._http.call(call)).object())
         if not isinstance(results, list) or len(results) != len(writes):
-            raise invalid_response_error(
-                self.side, "not every write is answered", "ответ есть не на каждую запись"
-            )
+            raise invalid_response_error(self.side, _("not every write is answered"))
         return call, [self._one_of_many(words, item) for item in results]
 
     def _one_of_many(self, config: Bulk, item: Any) -> SystemResponse:
@@ -235,9 +234,7 @@ class Requests:
         if rows is None and self._system.list.record is not None:
             return []  # FHIR omits an empty list
         if not isinstance(rows, list):
-            raise invalid_response_error(
-                self.side, "the page has no list of records", "на странице нет списка записей"
-            )
+            raise invalid_response_error(self.side, _("the page has no list of records"))
         if self._skipped is not None:
             rows = [row for row in rows if not self._skipped(row)]
         return rows if record is None else [path_reader(record)(row) for row in rows]
@@ -259,9 +256,7 @@ class Requests:
         """
         path = self._http.relative_path(address) if isinstance(address, str) else None
         if path is None:
-            raise invalid_response_error(
-                self.side, "an address leads to another host", "адрес ведёт на другой узел"
-            )
+            raise invalid_response_error(self.side, _("an address leads to another host"))
         return path
 
     def ref_in(self, address: Any) -> str:
@@ -270,7 +265,7 @@ class Requests:
             return str(address)
         found = _ID.search(self.within(address))
         if found is None:
-            raise invalid_response_error(self.side, "an address names no record", "адрес не называет записи")
+            raise invalid_response_error(self.side, _("an address names no record"))
         return unquote(found[1])
 
     def _encoded(self, body: Any) -> bytes:

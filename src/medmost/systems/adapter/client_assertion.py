@@ -11,6 +11,7 @@ from joserfc.errors import JoseError
 from joserfc.jwk import ECKey, RSAKey
 
 from medmost.domain.errors import Fatal
+from medmost.translation import gettext as _
 
 ASSERTION_TYPE = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
 LIFETIME_SECONDS = 240  # SMART allows at most five minutes
@@ -33,6 +34,5 @@ def assertion_form(
         return {"client_assertion_type": ASSERTION_TYPE, "client_assertion": token}
     raise Fatal(
         "MM-SYS-CREDENTIALS",
-        "для входа smart в client_secret нужен закрытый ключ RSA или P-384 в формате PEM или JWK",
-        "the `smart` login needs a private RSA or P-384 key in client_secret, as PEM or as a JWK",
+        _("the `smart` login needs a private RSA or P-384 key in client_secret, as PEM or as a JWK"),
     )

@@ -9,6 +9,7 @@ from medmost.domain.errors import Fatal
 from medmost.systems.clock import Clock
 from medmost.systems.contract import System
 from medmost.systems.settings import SystemSettings
+from medmost.translation import gettext as _
 
 
 def find_class(place: str) -> Any:
@@ -16,21 +17,21 @@ def find_class(place: str) -> Any:
 
     Raises Fatal MM-SYSTEM-RULE if it does not exist or does not implement `System`.
     """
-    module, _, name = place.partition(":")
+    module, __, name = place.partition(":")
     try:
         connector_class = getattr(import_module(module), name)
     except (ImportError, AttributeError, ValueError) as error:
-        ru, en = f"класс {place} не найден ({error})", f"there is no class {place} ({error})"
-        raise Fatal("MM-SYSTEM-RULE", ru, en) from None
+        raise Fatal(
+            "MM-SYSTEM-RULE", _("there is no class {place} ({error})").format(place=place, error=error)
+        ) from None
     required = [method for method in vars(System) if not method.startswith("_")]
     if missing := ", ".join(
         method for method in required if not callable(getattr(connector_class, method, None))
     ):
-        ru, en = (
-            f"в классе {place} нет методов {missing}",
-            f"the class {place} is missing the methods {missing}",
+        raise Fatal(
+            "MM-SYSTEM-RULE",
+            _("the class {place} is missing the methods {missing}").format(place=place, missing=missing),
         )
-        raise Fatal("MM-SYSTEM-RULE", ru, en)
     return connector_class
 
 

@@ -12,6 +12,7 @@ from medmost.systems.adapter.definition.language import OwnWord, Record
 from medmost.systems.adapter.paths import ReaderAt, keys_at, path_reader, sign_reader
 from medmost.systems.adapter.times import BEGINNING, time_form
 from medmost.systems.error_mapping import invalid_response_error
+from medmost.translation import gettext as _
 
 _MICROSECOND = timedelta(microseconds=1)
 LONGEST_AUTHOR = 200
@@ -97,18 +98,14 @@ class RecordForm:
         if ref.__class__ is int:
             ref = str(ref)
         if ref.__class__ is not str or not ref or version is None:
-            raise invalid_response_error(
-                self._side, "an item has no id or version", "у записи нет идентификатора или версии"
-            )
+            raise invalid_response_error(self._side, _("an item has no id or version"))
         return self._stamp(row), ref, version, None
 
     def observation(self, kind: str, row: Any) -> Observation:
         """Convert a row to an observation. Raises Transient MM-SYS-PAGE as `head` does."""
         if row.__class__ is not dict:
-            raise invalid_response_error(
-                self._side, "an item is not an object", "элемент списка не является записью"
-            )
-        changed, ref, version, _ = self.head(row)
+            raise invalid_response_error(self._side, _("an item is not an object"))
+        changed, ref, version, __ = self.head(row)
         origin = self._origin(row)
         return Observation(
             side=self._side,

@@ -37,6 +37,7 @@ from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.settings import SystemSettings
 from medmost.systems.signing.signer import Signer
+from medmost.translation import gettext as _
 
 OK = 200
 ACCEPTED = 202
@@ -155,7 +156,7 @@ class DescribedSystem:
             _decoded(path_reader(place)(body)) for place in (config.file, config.doctor, config.organization)
         )
         if not file or not doctor:
-            raise invalid_response_error(self.side, "a document without a signature", "документ без подписи")
+            raise invalid_response_error(self.side, _("a document without a signature"))
         return SignedFile(file, doctor, organization)
 
     async def find(
@@ -182,13 +183,9 @@ class DescribedSystem:
         rows = await self._references.shown(self._requests.found(kind, body, items), until)
         found = [self._form.observation(kind, row) for row in rows]
         if origin is not None and any(observation.origin != origin for observation in found):
-            raise invalid_response_error(
-                self.side, "a search by our mark is ignored", "поиск по нашей метке не действует"
-            )
+            raise invalid_response_error(self.side, _("a search by our mark is ignored"))
         if self._lists.goes_on(body, len(rows)):
-            raise invalid_response_error(
-                self.side, "a search finds more than a page", "поиск находит больше страницы"
-            )
+            raise invalid_response_error(self.side, _("a search finds more than a page"))
         return found
 
     # Writing
@@ -296,9 +293,7 @@ class DescribedSystem:
             return observation
         if observation.version != expected:
             raise stale_error(self.side)
-        raise invalid_response_error(
-            self.side, "a deleted record is still there", "удалённая запись осталась на месте"
-        )
+        raise invalid_response_error(self.side, _("a deleted record is still there"))
 
     # Webhooks and health
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
@@ -358,19 +353,13 @@ class DescribedSystem:
         if ref is None and (location := response.headers.get("Location")) is not None:
             ref = self._requests.ref_in(location)
         if ref is None:
-            raise invalid_response_error(
-                self.side, "an item has no id or version", "у записи нет идентификатора или версии"
-            )
+            raise invalid_response_error(self.side, _("an item has no id or version"))
         observation = await self.read(write.kind, ref, until)
         if observation is None:
-            raise invalid_response_error(self.side, "a written record is not there", "записанной записи нет")
+            raise invalid_response_error(self.side, _("a written record is not there"))
         confirmed = write.ref is None or self._confirms(response, record)
         if not confirmed and observation.version == write.expected:
-            en, ru = (
-                "neither the answer nor the record shows a change",
-                "ни ответ, ни запись не показывают изменения",
-            )
-            raise invalid_response_error(self.side, en, ru)
+            raise invalid_response_error(self.side, _("neither the response nor the record shows a change"))
         as_written = confirmed and self._is_as_written(write, record, observation)
         return observation if as_written else msgspec.structs.replace(observation, read_back=True)
 
@@ -408,9 +397,7 @@ class DescribedSystem:
             return self._form.observation_if_whole(kind, record) or self._form.gone(kind, ref, record)
         gone = await self._lists.tombstones.of_record(kind, ref, until)
         if gone is None:
-            raise invalid_response_error(
-                self.side, "a deleted record has no version", "у удалённой записи нет версии"
-            )
+            raise invalid_response_error(self.side, _("a deleted record has no version"))
         return gone
 
     async def _guard(self, kind: str, ref: str, expected: int) -> Observation:

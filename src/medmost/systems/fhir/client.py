@@ -22,6 +22,8 @@ from medmost.systems.fhir.graph import Graph, Lookup
 from medmost.systems.fhir.identifiers import equivalents, search_token
 from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient, SystemResponse
 from medmost.systems.http.urls import query, segment
+from medmost.translation import gettext as _
+from medmost.translation import pgettext
 
 BATCH_SIZE = 50
 """The number of values in one search. Some servers return no more than this on a page."""
@@ -140,9 +142,7 @@ class FhirClient:
         self.time_of(response)
         resource = within_limits(response.object()) if response.status == 200 else None
         if resource is not None and resource.get("resourceType") != type_:
-            raise invalid_response_error(
-                self.side, f"the response is not a {type_}", f"в ответе нет ресурса {type_}"
-            )
+            raise invalid_response_error(self.side, _("the response is not a {type}").format(type=type_))
         return resource, response
 
     async def page(self, path: str, parameters: Parameters, until: float) -> Bundle:
@@ -160,9 +160,7 @@ class FhirClient:
         elif (own := self._http.relative_path(link)) is not None:
             path = own.removeprefix(self._root)
         else:
-            raise invalid_response_error(
-                self.side, "an address leads to another host", "адрес ведёт на другой узел"
-            )
+            raise invalid_response_error(self.side, _("an address leads to another host"))
         return self._bundle(await self._get(route, path, until, (200,)))
 
     async def search(self, type_: str, parameters: Parameters, until: float) -> list[Doc]:
@@ -191,14 +189,12 @@ class FhirClient:
         )
         bundle = self._bundle(await self._http.call(call))
         found = bundle.resources(type_)
-        for _ in range(MAX_SEARCH_PAGES):
+        for __ in range(MAX_SEARCH_PAGES):
             if bundle.next is None:
                 return found
             bundle = await self.follow(bundle.next, f"/{type_}", until)
             found += bundle.resources(type_)
-        raise invalid_response_error(
-            self.side, "a search has too many results", "поиск находит слишком много записей"
-        )
+        raise invalid_response_error(self.side, _("a search has too many results"))
 
     async def search_any(self, type_: str, name: str, values: Sequence[str], until: float) -> list[Doc]:
         """Return the resources that match any of the values."""
@@ -234,9 +230,7 @@ class FhirClient:
             for entry in bundle.entries:
                 yield entry
             if bundle.next in links:
-                raise invalid_response_error(
-                    self.side, "the next page was read already", "страница уже прочитана"
-                )
+                raise invalid_response_error(self.side, pgettext("client", "the next page was read already"))
             links.add(bundle.next or "")
             bundle = None if bundle.next is None else await self.follow(bundle.next, route, until)
 
@@ -260,7 +254,7 @@ class FhirClient:
     async def find(self, lookup: Lookup, until: float) -> list[Doc]:
         """Return one version of a resource, or the resources that have an identifier."""
         if lookup.by == "version":
-            resource, _ = await self.read(lookup.type, lookup.value, until, lookup.qualifier)
+            resource, __ = await self.read(lookup.type, lookup.value, until, lookup.qualifier)
             return [resource] if resource else []
         token, systems = search_token(lookup.qualifier, lookup.value), equivalents(lookup.qualifier)
         return [  # a server ignores parameters that it does not support, so check each match
@@ -277,7 +271,7 @@ class FhirClient:
             graph.loaded[Lookup("id", type_, str(resource.get("id")))] = [resource]
         for lookup in group:
             if not graph.loaded[lookup]:  # a search index may lag behind, but a read does not
-                missed, _ = await self.read(type_, lookup.value, until)
+                missed, __ = await self.read(type_, lookup.value, until)
                 graph.loaded[lookup] = [missed] if missed and missed.get("id") == lookup.value else []
 
     async def _load_coverages(self, graph: Graph, group: list[Lookup], until: float) -> None:
@@ -317,9 +311,7 @@ class FhirClient:
     def _bundle(self, response: SystemResponse) -> Bundle:
         body = response.object()
         if body.get("resourceType", "Bundle") != "Bundle" or not isinstance(body.get("entry", []), list):
-            raise invalid_response_error(
-                self.side, "the page has no list of records", "на странице нет списка записей"
-            )
+            raise invalid_response_error(self.side, _("the page has no list of records"))
         links = (link.get("url") for link in _objects(body.get("link")) if link.get("relation") == "next")
         next_link, total = next(links, None), body.get("total")
         entries = _objects(body.get("entry"))

@@ -18,6 +18,8 @@ from medmost.systems.adapter.paging.guards import EmptyPages, halved
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.fhir.client import BATCH_SIZE, Bundle, FhirClient, Parameters, member
 from medmost.systems.fhir.datatypes import instant
+from medmost.translation import gettext as _
+from medmost.translation import pgettext
 
 MAX_TRAVERSALS = 4
 SECOND = timedelta(seconds=1)
@@ -98,7 +100,7 @@ class Listing:
             keys = {_key(resource) for resource in bundle.resources(type_)}
             if bundle.next in links or (keys and keys <= received):
                 raise invalid_response_error(
-                    client.side, "the next page was read already", "страница уже прочитана"
+                    client.side, pgettext("client", "the next page was read already")
                 )
             received |= keys
             offset += len(keys)
@@ -132,13 +134,9 @@ class Listing:
         side = self._client.side
         stamps = [stamp for r in resources if (stamp := instant(member(r, "meta", "lastUpdated")))]
         if len(stamps) < len(resources):
-            raise invalid_response_error(
-                side, "a resource has no meta.lastUpdated", "у ресурса нет meta.lastUpdated"
-            )
+            raise invalid_response_error(side, _("a resource has no meta.lastUpdated"))
         if since is not None and any(stamp < since - SECOND for stamp in stamps):
-            raise invalid_response_error(
-                side, "the server ignores _lastUpdated", "сервер не учитывает _lastUpdated"
-            )
+            raise invalid_response_error(side, _("the server ignores _lastUpdated"))
         return stamps
 
 

@@ -20,6 +20,7 @@ from medmost.systems.fhir.normalize import normalize
 from medmost.systems.fhir.normalize.report import MAX_PANEL_DEPTH
 from medmost.systems.fhir.versions import counter, microseconds, version_of, version_of_deletion
 from medmost.systems.http.urls import segment
+from medmost.translation import gettext as _
 
 RECHECK_SECONDS = 60.0
 """A process that does not poll notices the server's first Coverage after about this long."""
@@ -100,8 +101,7 @@ class Reader:
             record, id_ = done[index], resource.get("id")
             version = version_of(resource, record.parts, by_time=self._by_time(self._types[kind]))
             if not isinstance(id_, str) or version is None:
-                en, ru = "an item has no id or version", "у записи нет идентификатора или версии"
-                raise invalid_response_error(self._client.side, en, ru)
+                raise invalid_response_error(self._client.side, _("an item has no id or version"))
             if record.incomplete:  # a missing part has no timestamp, so use the time when it was missed
                 version = max(version + 1, read_at - 1_000_000)
             observations.append(
@@ -177,7 +177,7 @@ class Reader:
             ids = {target.id for text in references if (target := parse_reference(text, client.bases))}
             return await client.search_any(type_, "_id", sorted(ids), until)
         members = added = {f"Observation/{part['id']}" for part in parts}
-        for _ in range(MAX_PANEL_DEPTH):
+        for __ in range(MAX_PANEL_DEPTH):
             panels = await client.search_any("Observation", "has-member", sorted(added), until)
             added = {f"Observation/{panel['id']}" for panel in panels if panel.get("hasMember")} - members
             members = members | added

@@ -39,6 +39,7 @@ from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.http.urls import segment
 from medmost.systems.settings import SystemSettings
+from medmost.translation import gettext as _
 
 log = structlog.get_logger()
 _ORGANIZATION_MEMBERS = ("managingOrganization", "partOf")
@@ -132,9 +133,7 @@ class FhirSystem(DescribedSystem):
             return []
         found = await self._reader.records(kind, resources, until)
         if origin is not None and any(record.origin != origin for record in found):
-            raise invalid_response_error(
-                self.side, "a search by our mark is ignored", "поиск по нашей метке не действует"
-            )
+            raise invalid_response_error(self.side, _("a search by our mark is ignored"))
         return found
 
     def from_webhook(self, kind: str, record: Any) -> Observation | None:  # noqa: ARG002  # the contract
@@ -203,7 +202,7 @@ class FhirSystem(DescribedSystem):
         return await self._client.search(type_, filters | {"_id": ids}, self._lists.end())
 
     async def _find_by_key(self, type_: str, parameters: dict[str, str], until: float) -> list[Doc]:
-        system, _, value = parameters.get("identifier", "").partition("|")
+        system, __, value = parameters.get("identifier", "").partition("|")
         if not value:
             return await self._client.search(type_, parameters, until)
         found = await self._client.search(
@@ -254,9 +253,7 @@ class FhirSystem(DescribedSystem):
             return record
         if record.version != expected:
             raise stale_error(self.side)
-        raise invalid_response_error(
-            self.side, "a deleted record is still there", "удалённая запись осталась на месте"
-        )
+        raise invalid_response_error(self.side, _("a deleted record is still there"))
 
     async def update_unchecked(self, record: Observation) -> None:
         """Rewrite a test record without reading it first, to test whether the server checks `If-Match`."""
@@ -298,7 +295,7 @@ class FhirSystem(DescribedSystem):
     async def _link_references(self, resource: Doc, stored: Doc, until: float) -> None:
         """Add the literal reference to each new logical reference whose target the server has."""
         systems = self._reader.graph().systems
-        existing = [entry for _, entry in descendants(stored)]
+        existing = [entry for __, entry in descendants(stored)]
         for path, reference in list(descendants(resource)):
             identifier = reference.get("identifier")
             type_ = "Organization" if path in _ORGANIZATION_MEMBERS else str(reference.get("type"))
@@ -320,7 +317,7 @@ class FhirSystem(DescribedSystem):
         if not found and type_ == "Patient":
             found = await self._covered_patients(system, value, until)
         elif not found and type_ == "Schedule":  # it has no business identifier, so this is its ID
-            schedule, _ = await self._client.read(type_, value, until)
+            schedule, __ = await self._client.read(type_, value, until)
             found = [schedule] if schedule else []
         return [target for target in found if not _is_replaced(target)]
 
@@ -392,7 +389,7 @@ class FhirSystem(DescribedSystem):
             )
         except Refused:
             # Status 409 can mean a version conflict or a business rule. The current version shows which.
-            current, _ = await self._client.read(self._types[kind], ref, until)
+            current, __ = await self._client.read(self._types[kind], ref, until)
             if member(current, "meta", "versionId") != tag:
                 raise stale_error(self.side) from None
             raise
@@ -405,7 +402,7 @@ class FhirSystem(DescribedSystem):
         ref = write.ref or self._requests.ref_in(response.headers.get("Location"))
         record = await self.read(write.kind, ref, until)
         if record is None:
-            raise invalid_response_error(self.side, "a written record is not there", "записанной записи нет")
+            raise invalid_response_error(self.side, _("a written record is not there"))
         tag = response.headers.get("ETag")
         is_as_written = tag == f'W/"{member(record.doc, "meta", "versionId")}"' if tag else write.ref is None
         return msgspec.structs.replace(record, read_back=not is_as_written)

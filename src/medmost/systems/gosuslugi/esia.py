@@ -13,6 +13,7 @@ from medmost.systems.http.tokens import Grant
 from medmost.systems.http.urls import query, segment
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import Signer
+from medmost.translation import gettext as _
 
 DEFAULT_LIFETIME_SECONDS = 600.0
 """The assumed lifetime in seconds if a token has none. An earlier expiry costs one 401 and one renewal."""
@@ -48,9 +49,7 @@ class ExtAppToken:
         data = response.object()
         token = data.get("accessTkn")
         if not isinstance(token, str) or not token:
-            raise invalid_response_error(
-                Side.GOSUSLUGI, "the token response has no accessTkn", "в ответе нет токена доступа"
-            )
+            raise invalid_response_error(Side.GOSUSLUGI, _("the token response has no accessTkn"))
         return Grant(token, _token_lifetime(data, token))
 
 

@@ -21,6 +21,7 @@ from medmost.systems.code_tables import read_codes
 from medmost.systems.gosuslugi.smev3 import Smev3, Smev3Response, StaleMessageId
 from medmost.systems.settings import Smev3Settings
 from medmost.systems.soap.envelope import Templates
+from medmost.translation import gettext as _
 
 EVENTS_NAMESPACE: Final = "http://epgu.gosuslugi.ru/lk/order/event/3.1.1"
 RESPONSE_ELEMENT: Final = "eventServiceResponse"
@@ -65,9 +66,10 @@ class StatusEvents:
         status = str(row.get("statusId"))
         event_code = self._codes.get(status)
         if event_code is None or not order.isdecimal():
-            ru = f"у статуса {status} нет кода события: допишите его в templates/{TABLE}"
-            en = f"status {status} has no event code: add it to templates/{TABLE}"
-            raise Refused("MM-SMEV-STATUS", ru, en, said="MM-SMEV-STATUS", reason=ru)
+            message = _("status {status} has no event code: add it to templates/{table}").format(
+                status=status, table=TABLE
+            )
+            raise Refused("MM-SMEV-STATUS", message, said="MM-SMEV-STATUS", reason=message.ru)
         at = datetime.fromisoformat(str(row.get("at")))
         content = self._templates.fill(
             "epgu-event",
@@ -95,11 +97,8 @@ class StatusEvents:
                 return
             except StaleMessageId:
                 continue
-        ru, en = (
-            "СМЭВ считает имя сообщения устаревшим: проверьте часы",
-            "СМЭВ rejected the message ID as stale: check the clock",
-        )
-        raise Refused("MM-SMEV-REFUSED", ru, en, said="StaleMessageId", reason=ru)
+        message = _("СМЭВ rejected the message ID as stale: check the clock")
+        raise Refused("MM-SMEV-REFUSED", message, said="StaleMessageId", reason=message.ru)
 
     async def next_answer(self) -> Smev3Response | None:
         """Return the next response to an event from the portal or СМЭВ, or None if the queue is empty."""

@@ -24,6 +24,8 @@ from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient
 from medmost.systems.http.urls import segment
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import Signer
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 AUTHORIZE: Final = "/aas/oauth2/v2/ac"
 TOKEN: Final = "/aas/oauth2/v3/te"  # noqa: S105 (a URL path, not a secret)
@@ -71,9 +73,7 @@ class EsiaLogin:
         tokens = await self._exchange_code(code, verifier, redirect_uri)
         access_token, id_token = tokens.get("access_token"), tokens.get("id_token")
         if not isinstance(access_token, str) or not isinstance(id_token, str):
-            raise invalid_response_error(
-                Side.GOSUSLUGI, "the token response is missing a token", "в ответе ЕСИА нет токена"
-            )
+            raise invalid_response_error(Side.GOSUSLUGI, _("the token response is missing a token"))
         subject = await self._validator.subject(id_token, access_token)
         return await self._fetch_account(subject, access_token)
 
@@ -131,9 +131,7 @@ class EsiaLogin:
         if response.status != 200:
             raise login_error(str(body.get("error_description", body.get("error", ""))))
         if body.get("state") != state:
-            raise invalid_response_error(
-                Side.GOSUSLUGI, "the token response has a different state", "ответ ЕСИА на другой запрос"
-            )
+            raise invalid_response_error(Side.GOSUSLUGI, _("the token response has a different state"))
         return body
 
     async def _fetch_account(self, subject: Subject, access_token: str) -> EsiaAccount:
@@ -174,25 +172,25 @@ def login_error(description: str) -> Refused:
     if code == _UNTRUSTED:
         return unverified_account_error(code)
     if code == _DECLINED_BY_USER:
-        ru = "Вы не разрешили передать данные со страницы Госуслуг: без них полис не подключить"
-        return Refused(
-            "MM-LINK-DECLINED", ru, "You did not allow Gosuslugi to share your data", said=code, reason=""
-        )
-    ru, en = (
-        f"Госуслуги не подтвердили вход ({code}): войдите ещё раз",
-        f"Gosuslugi did not confirm the login ({code})",
+        message = _("You did not allow Gosuslugi to share your data")
+        return Refused("MM-LINK-DECLINED", message, said=code, reason="")
+    message = _("Gosuslugi did not confirm the login ({code})").format(code=code)
+    return Refused(
+        "MM-LINK-ESIA",
+        Message(message.ru, f"{message.en}: log in again"),
+        said=code,
+        reason=description[:200],
     )
-    return Refused("MM-LINK-ESIA", ru, f"{en}: log in again", said=code, reason=description[:200])
 
 
 def unverified_account_error(said: str = "") -> Refused:
     """Return the error for a Gosuslugi account whose identity has not been verified."""
     return Refused(
         "MM-LINK-UNTRUSTED",
-        "Учётная запись Госуслуг не подтверждена. Подтвердите её — онлайн через банк или в МФЦ — "
-        "и вернитесь сюда",
-        "Your Gosuslugi account is not confirmed. Confirm it, "
-        "online through a bank or at an MFC, and come back",
+        _(
+            "Your Gosuslugi account is not confirmed. Confirm it, online through a bank or at an MFC, and "
+            "come back"
+        ),
         said=said,
         reason="",
     )

@@ -29,6 +29,8 @@ from medmost.systems.error_mapping import (
 from medmost.systems.http.client import Call, HttpClient
 from medmost.systems.http.urls import segment
 from medmost.systems.settings import GosuslugiSettings
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.systems.gosuslugi.events import StatusEvents
@@ -95,7 +97,7 @@ class Orders:
         ):
             self._failed = set(errors)
             raise next(iter(errors.values()))
-        return [row for row, _ in results]
+        return [row for row, __ in results]
 
     async def read(self, ref: str, until: float) -> Observation | None:
         observation = await self._exchange.read(KIND, ref, until)
@@ -116,9 +118,7 @@ class Orders:
                 the previous row produced.
         """
         if write.ref is None:
-            raise unsupported_write_error(
-                "a request is submitted by a citizen only", "заявление подаёт только гражданин"
-            )
+            raise unsupported_write_error(_("a request is submitted by a citizen only"))
         if self._events is not None and (rows := new_rows(write.doc)):
             for row in rows:
                 await self._events.tell(order_id_of(write.doc) or write.ref, row)
@@ -129,14 +129,12 @@ class Orders:
             row_write = msgspec.structs.replace(write, doc=row, base=None, expected=version, key=key)
             result = await self._exchange.write(row_write, until)
             if isinstance(result, Accepted):
-                raise invalid_response_error(
-                    SIDE, "status 202 was not expected", "неожиданный код ответа 202"
-                )
+                raise invalid_response_error(SIDE, _("status 202 was not expected"))
             version, read_back = result.version, read_back or result.read_back
         with after_write(SIDE):
             observation = await self.read(write.ref, until)
         if observation is None:
-            raise unsupported_write_error("the request is not known", "такого заявления нет в системе")
+            raise unsupported_write_error(_("the request is not known"))
         return msgspec.structs.replace(observation, read_back=read_back or observation.version != version)
 
     async def _try_add_order(self, row: Doc, until: float | None) -> tuple[Doc, MedmostError | None]:
@@ -161,7 +159,7 @@ class Orders:
                 until = self._http.clock.monotonic() + self._settings.deadline
             doc = await self._fetch_order(str(order_id), until)
         if strict and doc is not None and "order" not in doc:  # an error with a success status
-            raise invalid_response_error(SIDE, "the response contains no order", "в ответе нет заявления")
+            raise invalid_response_error(SIDE, _("the response contains no order"))
         order = None if doc is None else _extract_order(doc)
         return row if order is None else {**row, "order": order}
 
@@ -224,9 +222,9 @@ def new_rows(doc: Doc) -> list[Doc]:
     ]
 
 
-def unsupported_write_error(en: str, ru: str) -> Refused:
+def unsupported_write_error(message: Message) -> Refused:
     """Return a rejection for an operation that medmost cannot perform on a request."""
-    return rejection_error(SIDE, RemoteError(f"medmost: {en}", ru))
+    return rejection_error(SIDE, RemoteError(f"medmost: {message.en}", message.ru))
 
 
 def _row_sort_key(row: Doc) -> tuple[bool, float]:

@@ -20,6 +20,7 @@ from medmost.systems.settings import Smev3Settings
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.client import SoapClient
 from medmost.systems.soap.envelope import Message, Templates, build_envelope, canonical, text_of
+from medmost.translation import gettext as _
 
 TRANSIENT_FAULTS: Final = frozenset({"DestinationOverflow", "QuoteLimitExceeded", "SMEVFailure"})
 """The SOAP faults that are temporary."""
@@ -69,10 +70,10 @@ class Smev3:
             return
         if fault == STALE_ID_FAULT:
             raise StaleMessageId
-        ru, en = f"СМЭВ не принимает сообщение ({fault})", f"СМЭВ did not accept the message ({fault})"
+        text = _("СМЭВ did not accept the message ({fault})").format(fault=fault)
         if fault in TRANSIENT_FAULTS:
-            raise Transient("MM-SMEV-LATER", ru, en, retry_after=RETRY_DELAY_SECONDS, arrived=False)
-        raise Refused("MM-SMEV-REFUSED", ru, en, said=fault, reason=ru)
+            raise Transient("MM-SMEV-LATER", text, retry_after=RETRY_DELAY_SECONDS, arrived=False)
+        raise Refused("MM-SMEV-REFUSED", text, said=fault, reason=text.ru)
 
     async def next_answer(self, namespace: str, element: str, now: datetime) -> Smev3Response | None:
         """Return the next response of a type, or None if the queue is empty.
@@ -84,8 +85,11 @@ class Smev3:
         response = message.element.find("{*}ResponseMessage/{*}Response")
         if response is None:
             if fault := _fault_name(message):
-                ru, en = f"СМЭВ не даёт ответов ({fault})", f"cannot fetch responses from СМЭВ ({fault})"
-                raise Transient("MM-SMEV-LATER", ru, en, retry_after=RETRY_DELAY_SECONDS)
+                raise Transient(
+                    "MM-SMEV-LATER",
+                    _("cannot fetch responses from СМЭВ ({fault})").format(fault=fault),
+                    retry_after=RETRY_DELAY_SECONDS,
+                )
             return None
         return read_response(response)
 

@@ -23,6 +23,7 @@ from medmost.systems.gosuslugi.orders import (
 from medmost.systems.http.client import HttpClient
 from medmost.systems.proxy import SystemProxy
 from medmost.systems.settings import GosuslugiSettings
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.systems.gosuslugi.events import StatusEvents
@@ -64,7 +65,7 @@ class Gosuslugi(SystemProxy):
             if kind != REQUEST:
                 yield page
                 continue
-            detailed, _ = await self._with_details(page)
+            detailed, __ = await self._with_details(page)
             yield msgspec.structs.replace(page, observations=detailed)
 
     async def read(self, kind: str, ref: str) -> Observation | None:
@@ -81,9 +82,7 @@ class Gosuslugi(SystemProxy):
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
         if kind == REQUEST:
-            raise unsupported_write_error(
-                "a request is never deleted by the department", "ведомство не удаляет заявления"
-            )
+            raise unsupported_write_error(_("a request is never deleted by the department"))
         return await self._exchange.delete(kind, ref, expected, key)
 
     async def find(

@@ -29,6 +29,7 @@ from medmost.systems.clock import Clock
 from medmost.systems.signing import gost
 from medmost.systems.signing.certificates import CERTIFICATE_ERRORS
 from medmost.systems.signing.signer import GOST_DIGEST, RAW_BYTES, memory_file
+from medmost.translation import gettext as _
 
 CERTIFICATE_TTL_SECONDS: Final = 86_400.0
 MAX_SKEW_SECONDS: Final = 300.0  # the tolerated clock skew in seconds
@@ -76,7 +77,7 @@ class TokenValidator:
         return Subject(str(oid), person.get("urn:esia:sbj:is_tru") is True)
 
     async def _validated_claims(self, token: str) -> dict[str, Any]:
-        payload, _, encoded_signature = token.rpartition(".")
+        payload, __, encoded_signature = token.rpartition(".")
         header, claims = decode_jwt_part(token, 0), decode_jwt_part(token, 1)
         if header is None or claims is None:
             raise _invalid_token("malformed token")
@@ -203,15 +204,14 @@ async def _openssl(command: tuple[str, ...], data: bytes, files: tuple[int, ...]
         )
     except OSError:
         return None
-    output, _ = await process.communicate(data)
+    output, __ = await process.communicate(data)
     return output if process.returncode == 0 else None
 
 
 def _invalid_token(reason: str) -> Refused:
     return Refused(
         "MM-LINK-TOKEN",
-        "Госуслуги прислали подтверждение входа, которому нельзя верить: войдите ещё раз",
-        "Gosuslugi sent a login confirmation that cannot be trusted: log in again",
+        _("Gosuslugi sent a login confirmation that cannot be trusted: log in again"),
         said="token",
         reason=reason,
     )

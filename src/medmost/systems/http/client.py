@@ -25,6 +25,7 @@ from medmost.systems.http.limits import TASK_DEADLINE, CallLimits, Operation
 from medmost.systems.http.record_filter import parse_records
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, ResponseTooLarge, Transport
+from medmost.translation import gettext as _
 
 _log = logging.getLogger("medmost.systems")
 
@@ -76,18 +77,14 @@ class SystemResponse(msgspec.Struct, frozen=True):
         """Return the body as a JSON object. Raise `Transient` (MM-SYS-PAGE) if it is anything else."""
         data = self.object_or_list()
         if not isinstance(data, dict):
-            raise error_mapping.invalid_response_error(
-                self.side, "the response contains malformed JSON", "ответ повреждён"
-            )
+            raise error_mapping.invalid_response_error(self.side, _("the response contains malformed JSON"))
         return data
 
     def object_or_list(self) -> dict[str, Any] | list[Any]:
         """Return the body as a JSON object or array. Raise `Transient` (MM-SYS-PAGE) otherwise."""
         data = _decode_json(self.json(), self.record_depth)
         if not isinstance(data, dict | list):
-            raise error_mapping.invalid_response_error(
-                self.side, "the response contains malformed JSON", "ответ повреждён"
-            )
+            raise error_mapping.invalid_response_error(self.side, _("the response contains malformed JSON"))
         return data
 
     def json(self) -> bytes:
@@ -99,9 +96,7 @@ class SystemResponse(msgspec.Struct, frozen=True):
         if media_type not in ("application/json", "text/json", "text/plain", "") and not media_type.endswith(
             "+json"
         ):
-            raise error_mapping.invalid_response_error(
-                self.side, "the response is not JSON", "ответ не в формате JSON"
-            )
+            raise error_mapping.invalid_response_error(self.side, _("the response is not JSON"))
         return self.body.removeprefix(codecs.BOM_UTF8)
 
 

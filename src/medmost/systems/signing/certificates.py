@@ -16,6 +16,8 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import Encoding, pkcs7
 
 from medmost.domain.errors import Fatal
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 CERTIFICATE_ERRORS: Final = (ValueError, UnsupportedAlgorithm, x509.InvalidVersion)
 """The exceptions that `cryptography` raises for an invalid or unsupported certificate."""
@@ -38,14 +40,16 @@ def read_certificate(setting: str) -> x509.Certificate:
     data, source = _read_source(setting)
     if b"PRIVATE KEY-----" in data and b"BEGIN CERTIFICATE" not in data:
         raise signer_error(
-            f"{source[0]}: здесь ключ, а нужен сертификат; не переставлены ли key и certificate?",
-            f"{source[1]}: expected a certificate but found a key; are key and certificate swapped?",
+            _("{source}: expected a certificate but found a key; are key and certificate swapped?").format(
+                source=source
+            )
         )
     if certificates := _parse_certificates(data):
         return _leaf_certificate(certificates)
     raise signer_error(
-        f"{source[0]}: здесь нет сертификата; нужен PEM (-----BEGIN CERTIFICATE-----), .cer или .p7b",
-        f"{source[1]}: no certificate found; expected PEM (-----BEGIN CERTIFICATE-----), .cer or .p7b",
+        _("{source}: no certificate found; expected PEM (-----BEGIN CERTIFICATE-----), .cer or .p7b").format(
+            source=source
+        )
     )
 
 
@@ -57,9 +61,7 @@ def read_authorities(file: str) -> str:
         certificates = ()
     if not certificates:
         raise Fatal(
-            "MM-SYS-CA",
-            f"{file}: здесь нет сертификатов удостоверяющего центра; нужен PEM, .cer или .p7b",
-            f"{file} contains no CA certificates; expected PEM, .cer or .p7b",
+            "MM-SYS-CA", _("{file} contains no CA certificates; expected PEM, .cer or .p7b").format(file=file)
         )
     return "".join(certificate.public_bytes(Encoding.PEM).decode() for certificate in certificates)
 
@@ -73,45 +75,45 @@ def read_key(setting: str) -> bytes:
     data, source = _read_source(setting)
     if b"PRIVATE KEY-----" not in data and b"-----BEGIN" in data:
         raise signer_error(
-            f"{source[0]}: здесь не ключ; нужен закрытый ключ; не переставлены ли key и certificate?",
-            f"{source[1]}: expected a private key but found other PEM data; are key and certificate swapped?",
+            _(
+                "{source}: expected a private key but found other PEM data; are key and certificate swapped?"
+            ).format(source=source)
         )
     armored = data if b"-----BEGIN" in data else _key_to_pem(data) or _key_to_pem(_from_base64(data))
     if armored is None:
         raise signer_error(
-            f"{source[0]}: здесь нет закрытого ключа; нужен PEM (-----BEGIN PRIVATE KEY-----) "
-            "или PKCS #8; ключ "
-            'из контейнера КриптоПро, PFX или токена остаётся там: укажите signer = "command"',
-            f"{source[1]}: no private key found; expected "
-            "PEM (-----BEGIN PRIVATE KEY-----) or PKCS #8; to use a key in a "
-            'CryptoPro container, a PFX file or a token, set signer = "command"',
+            _(
+                "{source}: no private key found; expected PEM (-----BEGIN PRIVATE KEY-----) or PKCS #8; "
+                'to use a key in a CryptoPro container, a PFX file or a token, set signer = "command"'
+            ).format(source=source)
         )
     if b"ENCRYPTED" in armored:
         raise signer_error(
-            f"{source[0]}: ключ закрыт паролем; снимите его: openssl pkey -in ФАЙЛ -out НОВЫЙ",
-            f"{source[1]}: the key is password-protected; decrypt it: openssl pkey -in FILE -out NEW",
+            _("{source}: the key is password-protected; decrypt it: openssl pkey -in FILE -out NEW").format(
+                source=source
+            )
         )
     return armored
 
 
-def signer_error(ru: str, en: str) -> Fatal:
-    return Fatal("MM-SYS-SIGNER", f"Электронная подпись: {ru}", f"Electronic signature: {en}")
+def signer_error(message: Message) -> Fatal:
+    return Fatal("MM-SYS-SIGNER", _("Electronic signature: {reason}").format(reason=message))
 
 
-def _read_source(setting: str) -> tuple[bytes, tuple[str, str]]:
+def _read_source(setting: str) -> tuple[bytes, Message]:
     """Return the bytes of inline PEM text or a file, and a label for the source in Russian and English."""
     if "-----BEGIN" in setting:
-        return setting.encode(), ("текст настройки", "the setting value")
+        return setting.encode(), _("the setting value")
     try:
         data = Path(setting).read_bytes()
     except OSError as error:
         reason = error.strerror or type(error).__name__
         raise signer_error(
-            f"файл {setting} не читается ({reason})", f"the file {setting} cannot be read ({reason})"
+            _("the file {setting} cannot be read ({reason})").format(setting=setting, reason=reason)
         ) from None
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data = data.decode("utf-16", "replace").encode()
-    return data.removeprefix(codecs.BOM_UTF8), (f"файл {setting}", f"the file {setting}")
+    return data.removeprefix(codecs.BOM_UTF8), _("the file {setting}").format(setting=setting)
 
 
 def _from_base64(data: bytes) -> bytes:
@@ -140,7 +142,7 @@ def _leaf_certificate(certificates: Sequence[x509.Certificate]) -> x509.Certific
     issuers = {issuer for subject, issuer in names if issuer != subject}
     leaves = (
         certificate
-        for certificate, (subject, _) in zip(certificates, names, strict=True)
+        for certificate, (subject, __) in zip(certificates, names, strict=True)
         if subject not in issuers
     )
     return next(leaves, certificates[0])

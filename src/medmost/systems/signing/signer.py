@@ -27,6 +27,8 @@ from medmost.domain.errors import Transient
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing import gost
 from medmost.systems.signing.certificates import read_certificate, read_key, signer_error
+from medmost.translation import english_only
+from medmost.translation import gettext as _
 
 _SHARED_MEMORY = "/dev/shm"  # noqa: S108  # only unnamed files are created there
 PATIENCE = 30.0
@@ -35,11 +37,7 @@ PATIENCE = 30.0
 RAW_BYTES = 64
 GOST_DIGEST = ("openssl", "dgst", "-engine", "gost", "-md_gost12_256")
 
-ECDSA_WARNING_RU = (
-    "Подпись ECDSA вместо ГОСТ Р 34.10-2012: только для стенда без модуля ГОСТ; "
-    "настоящие Госуслуги её не примут"
-)
-ECDSA_WARNING_EN = (
+ECDSA_WARNING = _(
     "ECDSA signature instead of GOST R 34.10-2012: only for a simulator without the GOST engine; "
     "the real Gosuslugi will not accept it"
 )
@@ -137,8 +135,8 @@ class Ecdsa(_BaseSigner):
     """An ECDSA (SHA-256) signer for simulators on hosts where the GOST engine cannot be installed."""
 
     name = "ecdsa"
-    warning: str | None = ECDSA_WARNING_RU
-    warning_en: str | None = ECDSA_WARNING_EN
+    warning: str | None = ECDSA_WARNING.ru
+    warning_en: str | None = ECDSA_WARNING.en
     xml_signature = "http://www.w3.org/2001/04/xmldsig-more#ecdsa-sha256"
     xml_digest = "http://www.w3.org/2001/04/xmlenc#sha256"
 
@@ -147,9 +145,9 @@ class Ecdsa(_BaseSigner):
         try:
             loaded = serialization.load_pem_private_key(read_key(key), password=None)
         except (ValueError, TypeError):
-            raise signer_error("ключ подписи не читается", "the signing key cannot be read") from None
+            raise signer_error(_("the signing key cannot be read")) from None
         if not isinstance(loaded, EllipticCurvePrivateKey):
-            raise signer_error("ключ подписи не ECDSA", "the signing key is not an ECDSA key")
+            raise signer_error(_("the signing key is not an ECDSA key"))
         self._key = loaded
 
     async def sign_cms(self, data: bytes) -> bytes:
@@ -181,7 +179,7 @@ class ExternalCommand(_BaseSigner):
     def __init__(self, command: Sequence[str], certificate: str, raw: Sequence[str] = ()) -> None:
         super().__init__(certificate)
         if not command:
-            raise signer_error("не указана команда подписи", "no signing command is configured")
+            raise signer_error(_("no signing command is configured"))
         self._command, self._raw_command = tuple(command), tuple(raw)
 
     async def sign_cms(self, data: bytes) -> bytes:
@@ -189,9 +187,7 @@ class ExternalCommand(_BaseSigner):
 
     async def sign_raw(self, data: bytes) -> bytes:
         if not self._raw_command:
-            raise signer_error(
-                "для входа граждан не задана raw_command", "raw_command is not set: citizens cannot log in"
-            )
+            raise signer_error(_("raw_command is not set: citizens cannot log in"))
         return _check_raw_length(await _run(self._raw_command, data, ()))
 
 
@@ -222,7 +218,7 @@ def make_signer(
         return Ecdsa(key, certificate)
     if kind == "command":
         return ExternalCommand(command, certificate, raw_command)
-    raise signer_error("неизвестный способ подписи", "unknown signer type")
+    raise signer_error(_("unknown signer type"))
 
 
 def signer_from_settings(settings: GosuslugiSettings) -> Signer:
@@ -235,7 +231,9 @@ def signer_from_settings(settings: GosuslugiSettings) -> Signer:
 def _check_raw_length(signature: bytes) -> bytes:
     if len(signature) != RAW_BYTES:
         raise signer_error(
-            "подпись не той длины", f"the raw signature has {len(signature)} bytes instead of {RAW_BYTES}"
+            _("the raw signature has {size} bytes instead of {expected}").format(
+                size=len(signature), expected=RAW_BYTES
+            )
         )
     return signature
 
@@ -257,7 +255,7 @@ async def _run(
         )
     except OSError as error:
         raise signer_error(
-            "программа подписи не запускается", f"cannot start the signing program ({error.strerror})"
+            _("cannot start the signing program{detail}").format(detail=english_only(f" ({error.strerror})"))
         ) from None
     try:
         async with asyncio.timeout(PATIENCE):
@@ -265,8 +263,7 @@ async def _run(
     except TimeoutError:
         raise Transient(
             "MM-SYS-SIGNER",
-            "программа подписи не ответила",
-            "the signing program timed out",
+            _("the signing program timed out"),
             arrived=False,
         ) from None
     finally:
@@ -278,7 +275,9 @@ async def _run(
     if process.returncode != 0 or not stdout:
         last_line = stderr.decode("utf-8", "replace").strip().splitlines()[-1:]
         raise signer_error(
-            "программа подписи отказала", f"the signing program failed: {''.join(last_line)[:200]}"
+            _("the signing program failed{detail}").format(
+                detail=english_only(f": {''.join(last_line)[:200]}")
+            )
         )
     return stdout
 

@@ -9,17 +9,19 @@ from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.systems import error_mapping
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, Transport
 from medmost.systems.soap.envelope import CONTENT_TYPES, InvalidEnvelope, Message, read_message
+from medmost.translation import gettext as _
 
 _ACCEPT = "text/xml, application/soap+xml, multipart/related"
 
 
 def not_soap_error(side: Side, status: int) -> Transient:
     """Return the error for a response that is not a SOAP message. The request may have been processed."""
-    ru, en = SYSTEM_NAMES[side]
+    message = SYSTEM_NAMES[side]
     return Transient(
         "MM-SYS-DOWN",
-        f"{ru}: вместо ожидаемого сообщения SOAP получен другой ответ (код {status})",
-        f"{en} responded with status {status} but not with the expected SOAP message",
+        _("{reason} responded with status {status} but not with the expected SOAP message").format(
+            reason=message, status=status
+        ),
     )
 
 

@@ -19,7 +19,7 @@ from medmost.features.access import certificate_request
 from medmost.features.access.config_editor import Installation
 from medmost.features.access.questions import BY_KEY, read_answers, validate_answer
 from medmost.features.access.service import apply_answers, standing
-from medmost.systems.signing.signer import ECDSA_WARNING_RU
+from medmost.systems.signing.signer import ECDSA_WARNING
 from medmost_stand.credentials import ecdsa_pair
 from support.paths import ROOT
 
@@ -130,7 +130,7 @@ def test_fill_completes_all_local_steps(place: Installation) -> None:
     )
     done = {step.code for step in progress.steps if step.done}
     assert done == {"ORGANIZATION", "KEY", "REQUEST", "GOSUSLUGI-SYSTEM", "WEBHOOKS"}
-    assert [ru for ru, _ in progress.warnings] == [ECDSA_WARNING_RU]
+    assert [ru for ru, _ in progress.warnings] == [ECDSA_WARNING.ru]
     csr = x509.load_pem_x509_csr(place.paper("gosuslugi.request.pem").encode())
     values = {attribute.oid.dotted_string: attribute.value for attribute in csr.subject}
     assert (values[certificate_request.OGRN_OID], values[certificate_request.INN_OID]) == (
@@ -177,7 +177,7 @@ def test_missing_gost_engine_falls_back_to_ecdsa_with_a_warning(
 ) -> None:
     monkeypatch.setenv("PATH", str(place.folder))  # hides openssl
     progress = apply_answers(place, ORGANIZATION)
-    assert [ru for ru, _ in progress.warnings] == [ECDSA_WARNING_RU]
+    assert [ru for ru, _ in progress.warnings] == [ECDSA_WARNING.ru]
     assert place.value("systems.toml", "gosuslugi", "signer") == "ecdsa"
     assert "REQUEST" in {step.code for step in progress.steps if step.done}
 

@@ -12,8 +12,9 @@ from medmost.domain.record import Fields
 from medmost.files.validation import validate_file
 from medmost.files.yaml_source import FileCodes, YamlSource
 from medmost.mapping.language import NonEmptyString, Title
+from medmost.translation import gettext as _
 
-FILE_ERROR_CODES = FileCodes("MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", ("редакции", "edition"))
+FILE_ERROR_CODES = FileCodes("MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", _("edition"))
 BUILTIN_EDITIONS_DIR = Path(__file__).parent / "documents"
 TEMPLATE = "document.xml"
 
@@ -80,8 +81,7 @@ def _load(number: str, roots: Sequence[Path]) -> Edition:
     files = [file for root in roots if (file := root / number / "edition.yaml").is_file()]
     if not files:
         directory = roots[0] / number
-        ru, en = f"{directory}: нет файла edition.yaml", f"{directory}: edition.yaml is missing"
-        raise Fatal("MM-DOC-TEMPLATE", ru, en)
+        raise Fatal("MM-DOC-TEMPLATE", _("{directory}: edition.yaml is missing").format(directory=directory))
     edition = validate_file(YamlSource(files[0], FILE_ERROR_CODES), Edition)
     folders = tuple(folder for root in roots for folder in (root / number, root) if folder.is_dir())
     return msgspec.structs.replace(edition, number=number, folders=folders)

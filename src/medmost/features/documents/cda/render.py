@@ -24,8 +24,9 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values.xml_text import xml_safe
 from medmost.features.documents.cda.editions import TEMPLATE, Edition
 from medmost.features.documents.dictionaries.model import Coding, Dictionary
+from medmost.translation import EMPTY, Message, verbatim
+from medmost.translation import gettext as _
 
-Texts = tuple[str, str]
 CODE_FUNCTIONS: Final = ("code", "code_of")
 """The template functions that output a dictionary code."""
 _NUMBER: Final = re.compile(r"-?\d+(?:\.\d+)?")
@@ -45,7 +46,7 @@ class DataProblem(msgspec.Struct, frozen=True, order=True):
 class Titles(msgspec.Struct, frozen=True):
     """Display names for one section of the template data, such as the patient, and for its fields."""
 
-    part: Texts
+    part: Message
     title: Callable[[str, str], str]  # (field, language) -> title
 
 
@@ -54,12 +55,12 @@ class Value:
 
     __slots__ = ("_report", "path", "value")
 
-    def __init__(self, path: str, value: Any, report: Callable[[str, Texts], None]) -> None:
+    def __init__(self, path: str, value: Any, report: Callable[[str, Message], None]) -> None:
         self.path, self.value, self._report = path, value, report
 
     def __str__(self) -> str:
         if self.value is None or self.value == "":
-            self.lacks(("нет значения", "the value is missing"))
+            self.lacks(_("the value is missing"))
             return ""
         return xml_safe(str(self.value)).strip()
 
@@ -75,11 +76,11 @@ class Value:
     def __iter__(self) -> Iterator[TemplateSection]:
         """Yield the rows of a list. An empty list is a validation error."""
         if not self.value:
-            self.lacks(("нет ни одной строки", "the list is empty"))
+            self.lacks(_("the list is empty"))
         for number, row in enumerate(self.value or ()):
             yield TemplateSection(f"{self.path}[{number}]", row, self._report)
 
-    def lacks(self, reason: Texts) -> None:
+    def lacks(self, reason: Message) -> None:
         """Record a validation error for this value."""
         self._report(self.path, reason)
 
@@ -87,7 +88,7 @@ class Value:
 class TemplateSection:
     """A section of the template data, such as `patient`. An unknown field is a template error."""
 
-    def __init__(self, path: str, fields: Mapping[str, Any], report: Callable[[str, Texts], None]) -> None:
+    def __init__(self, path: str, fields: Mapping[str, Any], report: Callable[[str, Message], None]) -> None:
         self._path, self._fields, self._report = path, fields, report
 
     def __getattr__(self, name: str) -> Value:
@@ -120,7 +121,7 @@ def render(
     """
     errors: dict[DataProblem, None] = {}
 
-    def report(path: str, reason: Texts) -> None:
+    def report(path: str, reason: Message) -> None:
         errors[DataProblem(path.removeprefix("record."), *_with_field_title(path, reason, titles))] = None
 
     coder = _Coder(dictionaries, report)
@@ -166,7 +167,7 @@ def _calls(
     if name in visited:
         return
     visited.add(name)
-    source, _, _ = environment.loader.get_source(environment, name)  # type: ignore[union-attr]  # the loader is always set
+    source = environment.loader.get_source(environment, name)[0]  # type: ignore[union-attr]  # the loader is always set
     tree = environment.parse(source)
     blocks = list(tree.find_all(Block))
     for block in blocks:
@@ -182,7 +183,9 @@ def _calls(
 class _Coder:
     """Template functions that output a code's XML attributes, with its name and dictionary version."""
 
-    def __init__(self, dictionaries: Mapping[str, Dictionary], report: Callable[[str, Texts], None]) -> None:
+    def __init__(
+        self, dictionaries: Mapping[str, Dictionary], report: Callable[[str, Message], None]
+    ) -> None:
         self._dictionaries, self._report = dictionaries, report
 
     def code(self, oid: str, value: Any) -> Markup:
@@ -210,20 +213,21 @@ class _Coder:
 
     def _dictionary(self, oid: str) -> Dictionary | None:
         if (dictionary := self._dictionaries.get(oid)) is None:
-            ru = f"справочник {oid} не загружен: medmost dictionaries load"
-            self._report("", (ru, f"the dictionary {oid} is not loaded: medmost dictionaries load"))
+            self._report(
+                "", _("the dictionary {oid} is not loaded: medmost dictionaries load").format(oid=oid)
+            )
         return dictionary
 
     def _report_no_match(
         self, oid: str, value: Any, text: str, dictionary: Dictionary, match_count: int = 0
     ) -> None:
         label = f"{oid} «{dictionary.name}» {dictionary.version}"
-        ru = f"в справочнике {label} нет «{text}»"
-        en = f"the dictionary {label} does not contain «{text}»"
+        message = _("the dictionary {label} does not contain «{text}»").format(label=label, text=text)
         if match_count:
-            ru = f"в справочнике {label} «{text}» — это {match_count} разных кода"
-            en = f"the dictionary {label} has «{text}» under {match_count} codes"
-        self._report(value.path if isinstance(value, Value) else "", (ru, en))
+            message = _("the dictionary {label} has «{text}» under {match_count} codes").format(
+                label=label, text=text, match_count=match_count
+            )
+        self._report(value.path if isinstance(value, Value) else "", message)
 
 
 def _attributes(coding: Coding) -> Markup:
@@ -232,27 +236,25 @@ def _attributes(coding: Coding) -> Markup:
     ).format(coding.code, coding.oid, coding.dictionary, coding.version, coding.name)
 
 
-def _with_field_title(path: str, reason: Texts, titles: Mapping[str, Titles]) -> Texts:
+def _with_field_title(path: str, reason: Message, titles: Mapping[str, Titles]) -> Message:
     """Prefix an error with the field's display name, as in «Пациент, СНИЛС: нет значения»."""
-    part, _, name = path.partition(".")
+    part, __, name = path.partition(".")
     if part not in titles:
         return reason
     section = titles[part]
-    messages = [
-        f"{section.part[index]}, {section.title(name, lang)}: {reason[index]}"
-        for index, lang in enumerate(("ru", "en"))
-    ]
-    return messages[0], messages[1]
+    title = Message(section.title(name, "ru"), section.title(name, "en"))
+    return verbatim("{part}, {title}: {reason}").format(part=section.part, title=title, reason=reason)
 
 
 def _template_error(edition: Edition, error: Exception) -> Fatal:
     line = getattr(error, "lineno", None)
-    ru, en = (f", строка {line}", f", line {line}") if line else ("", "")
+    message = _(", line {line}").format(line=line) if line else EMPTY
     reason = str(error).splitlines()[0][:300] if str(error) else type(error).__name__
     return Fatal(
         "MM-DOC-TEMPLATE",
-        f"Шаблон документа {edition.number}{ru}: {reason}",
-        f"the template of document {edition.number}{en}: {reason}",
+        _("the template of document {number}{message}: {reason}").format(
+            number=edition.number, message=message, reason=reason
+        ),
     )
 
 
@@ -283,7 +285,7 @@ def _digits(value: Any) -> str:
     """Return the 11 digits of a СНИЛС."""
     digits = re.sub(r"[ -]", "", str(value))
     if digits and not re.fullmatch(r"\d{11}", digits) and isinstance(value, Value):
-        value.lacks(("это не СНИЛС: нужно 11 цифр", "invalid SNILS: expected 11 digits"))
+        value.lacks(_("invalid SNILS: expected 11 digits"))
     return digits
 
 
@@ -302,7 +304,7 @@ def _lookup(value: Value, table: Mapping[str, str]) -> str:
     """Translate a value with a table. A value that is not in the table is a validation error."""
     text = str(value)
     if text and text not in table:
-        value.lacks(("у этого значения нет кода в документе", "the document has no code for this value"))
+        value.lacks(_("the document has no code for this value"))
     return table.get(text, "")
 
 

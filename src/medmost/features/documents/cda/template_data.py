@@ -13,6 +13,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import Fields
 from medmost.features.documents.cda.editions import Edition
 from medmost.features.documents.cda.render import Titles
+from medmost.translation import gettext as _
 
 DEFAULT_SYSTEM_NUMBER: Final = "1.1"
 """The default system and instance numbers in the OIDs that a clinic assigns."""
@@ -33,10 +34,10 @@ _PATIENT_FIELDS: Final = (
 _ORGANIZATION_FIELDS: Final = ("full_name", "ogrn", "phone", "address")
 """Fields that the built-in templates use. They are reported as missing if there is no parent record."""
 _DERIVED_FIELD_TITLES: Final = {
-    "region": ("регион в OID", "region in the OID"),
-    "postal_code": ("почтовый индекс", "postal code"),
-    "system": ("номер системы", "system number"),
-    "at": ("время документа", "document time"),
+    "region": _("region in the OID"),
+    "postal_code": _("postal code"),
+    "system": _("system number"),
+    "at": _("document time"),
 }
 
 
@@ -112,15 +113,15 @@ def document_titles(kinds: Mapping[str, Kind], kind: str) -> dict[str, Titles]:
     def title_getter(name: str) -> Callable[[str, str], str]:
         def title(field: str, lang: str) -> str:
             if field in _DERIVED_FIELD_TITLES:
-                return _DERIVED_FIELD_TITLES[field][lang == "en"]
+                return _DERIVED_FIELD_TITLES[field].text(lang)
             return kinds[name].title_of(field, lang) if name in kinds else field
 
         return title
 
     record_kind = kinds[kind]
     return {
-        "record": Titles((record_kind.title_ru, record_kind.title_en), title_getter(kind)),
-        "patient": Titles(("Полис пациента", "The patient's policy"), title_getter("policy")),
-        "organization": Titles(("Организация", "Organization"), title_getter("organization")),
-        "document": Titles((record_kind.title_ru, record_kind.title_en), title_getter(kind)),
+        "record": Titles(record_kind.title, title_getter(kind)),
+        "patient": Titles(_("The patient's policy"), title_getter("policy")),
+        "organization": Titles(_("Organization"), title_getter("organization")),
+        "document": Titles(record_kind.title, title_getter(kind)),
     }

@@ -14,6 +14,7 @@ from medmost.terminal.formatting import table
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import localized, out
 from medmost.terminal.progress import show_progress
+from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.features.documents.dictionaries.model import Dictionary
@@ -82,31 +83,31 @@ def _batches(dictionaries: list[Dictionary]) -> Iterator[list[DictionaryRows]]:
 
 def show_loaded(response: list[dict[str, Any]]) -> None:
     labels = {
-        "loaded": ("загружен", "loaded"),
-        "present": ("уже загружен", "already loaded"),
-        "older": ("не загружен: версия старее", "not loaded: older version"),
+        "loaded": _("loaded"),
+        "present": _("already loaded"),
+        "older": _("not loaded: older version"),
     }
     for item in response:
         previous = f" ({item['former']})" if item["former"] else ""
         out.print(
             f"{item['oid']}  {item['version']}{previous}  "
-            f"{localized(*labels[item['outcome']])}  {item['name']}"
+            f"{localized(labels[item['outcome']])}  {item['name']}"
         )
 
 
 def show(response: list[dict[str, Any]]) -> None:
     headers = (
         "OID",
-        localized("Название", "Name"),
-        localized("Версия", "Version"),
-        localized("Строк", "Rows"),
+        localized(_("Name")),
+        localized(_("Version")),
+        localized(_("Rows")),
     )
-    output = table(*headers, localized("Документы", "Documents"), localized("Не хватает", "Missing"))
+    output = table(*headers, localized(_("Documents")), localized(_("Missing")))
     for line in response:
         version = line["version"] or "–"
         if line["sample"]:
-            version += localized(" (образец)", " (sample)")
-        missing = ", ".join(line["lacks"]) if line["version"] else localized("не загружен", "not loaded")
+            version += localized(_(" (sample)"))
+        missing = ", ".join(line["lacks"]) if line["version"] else localized(_("not loaded"))
         used = " ".join(line["used_by"])
         output.add_row(line["oid"], line["name"], version, str(line["size"]), used, missing)
     out.print(output)

@@ -30,6 +30,8 @@ from medmost.files.spreadsheets import (
     read_table,
     table_of,
 )
+from medmost.translation import Message, verbatim
+from medmost.translation import gettext as _
 
 INDEX: Final = "index.json"
 TABLES: Final = frozenset({".csv", ".xlsx", ".xls", ".ods"})
@@ -62,10 +64,11 @@ def read_dictionaries(paths: Iterable[Path]) -> list[Dictionary]:
         if (other := by_oid.setdefault(dictionary.oid, dictionary)) is not dictionary and other != dictionary:
             raise _wrong(
                 files[0].parent,
-                f"справочник {dictionary.oid} здесь дважды ({other.version} и "
-                f"{dictionary.version}): оставьте один",
-                f"the dictionary {dictionary.oid} is there twice ({other.version} and "
-                f"{dictionary.version}): keep one",
+                _(
+                    "the dictionary {oid} is there twice ({other_version} and {dictionary_version}): keep one"
+                ).format(
+                    oid=dictionary.oid, other_version=other.version, dictionary_version=dictionary.version
+                ),
             )
     return list(by_oid.values())
 
@@ -73,38 +76,31 @@ def read_dictionaries(paths: Iterable[Path]) -> list[Dictionary]:
 def _files(path: Path) -> list[Path]:
     """Return the dictionary files in a directory, or `path` itself if it is a file."""
     if not path.exists():
-        ru, en = reason(path, FileNotFoundError())
-        raise Fatal("MM-DICT-FILE", ru, en)
+        raise Fatal("MM-DICT-FILE", reason(path, FileNotFoundError()))
     if not path.is_dir():
         return [path]
     files = [file for file in sorted(path.iterdir()) if file.suffix.lower() in (".json", *TABLES)]
     files = [file for file in files if file.name != INDEX and not file.name.startswith((".", "~$"))]
     if not files:
-        raise _wrong(
-            path, "в папке нет справочников (.json, .csv)", "the folder holds no dictionaries (.json, .csv)"
-        )
+        raise _wrong(path, _("the folder holds no dictionaries (.json, .csv)"))
     return files
 
 
-def _wrong(file: Path, ru: str, en: str) -> Fatal:
-    return Fatal("MM-DICT-FILE", f"{file}: {ru}", f"{file}: {en}")
+def _wrong(file: Path, message: Message) -> Fatal:
+    return Fatal("MM-DICT-FILE", verbatim("{file}: {reason}").format(file=file, reason=message))
 
 
 def _json(file: Path) -> Any:
     try:
         body = orjson.loads(decoded(read_limited(file, MAX_TABLE_BYTES)))
     except OSError as error:
-        ru, en = reason(file, error)
-        raise Fatal("MM-DICT-FILE", ru, en) from error
+        raise Fatal("MM-DICT-FILE", reason(file, error)) from error
     except (orjson.JSONDecodeError, TableError) as error:
-        line = f", строка {error.lineno}" if isinstance(error, orjson.JSONDecodeError) else ""
-        raise _wrong(
-            file, f"это не JSON{line}", f"this is no JSON{line.replace('строка', 'line')}"
-        ) from error
+        if isinstance(error, orjson.JSONDecodeError):
+            raise _wrong(file, _("not valid JSON, line {line}").format(line=error.lineno)) from error
+        raise _wrong(file, _("not valid JSON")) from error
     if is_too_deep(body):
-        raise _wrong(
-            file, f"вложенность больше {MAX_DEPTH} уровней", f"nested more than {MAX_DEPTH} levels deep"
-        )
+        raise _wrong(file, _("nested more than {max_depth} levels deep").format(max_depth=MAX_DEPTH))
     return body
 
 
@@ -136,23 +132,20 @@ class _Answers:
         if isinstance(part, list):
             part = {"list": part}
         if not isinstance(part, dict) or not _is_answer(part):
-            ru = "это не ответ справочной системы (passport или data) и не справочник"
-            raise _wrong(file, ru, "this is no answer of the register (passport or data) and no dictionary")
+            raise _wrong(file, _("this is no answer of the register (passport or data) and no dictionary"))
         if str(part.get("result", "OK")).upper() != "OK":
             message = str(part.get("resultText") or part.get("message") or part["result"])[:200]
-            raise _wrong(
-                file, f"справочная система отказала: {message}", f"the register has refused: {message}"
-            )
+            raise _wrong(file, _("the register has refused: {message}").format(message=message))
         oid = _oid_of(part) or known or _oid_in(file)
         if (rows := _rows_of(part)) is None:
             if not oid:
-                raise _wrong(
-                    file, "в паспорте нет OID справочника", "the passport names no OID of a dictionary"
-                )
+                raise _wrong(file, _("the passport names no OID of a dictionary"))
             if oid in self._passports and self._passports[oid][1].get("version") != part.get("version"):
-                ru = f"второй паспорт справочника {oid}, другой версии: оставьте один"
                 raise _wrong(
-                    file, ru, f"another passport of the dictionary {oid}, of another version: keep one"
+                    file,
+                    _("another passport of the dictionary {oid}, of another version: keep one").format(
+                        oid=oid
+                    ),
                 )
             self._passports[oid] = file, part
         elif oid:
@@ -166,33 +159,38 @@ class _Answers:
         """Return the dictionaries assembled from all responses."""
         for file, part in self._nameless:
             if len(self._passports) != 1:
-                ru = "неясно, чьи это данные: положите рядом паспорт и назовите файл по OID справочника"
-                en = (
-                    "whose data is this? Put the passport beside it, "
-                    "and name the file by the dictionary's OID"
+                raise _wrong(
+                    file,
+                    _(
+                        "whose data is this? Put the passport beside it, and name the file by the "
+                        "dictionary's OID"
+                    ),
                 )
-                raise _wrong(file, ru, en)
             (oid,) = self._passports
             before = self._rows[oid][1] if oid in self._rows else []
             self._rows[oid] = file, before + (_rows_of(part) or []), _whole(part.get("total"))
-        for oid, (file, _, _) in self._rows.items():
+        for oid, (file, *__) in self._rows.items():
             if oid not in self._passports:
-                ru = f"нет паспорта справочника {oid}: без него неизвестна версия"
                 raise _wrong(
-                    file, ru, f"the passport of the dictionary {oid} is missing: it names the version"
+                    file,
+                    _("the passport of the dictionary {oid} is missing: it names the version").format(
+                        oid=oid
+                    ),
                 )
         return [self._whole_one(oid, *found) for oid, found in self._passports.items()]
 
     def _whole_one(self, oid: str, file: Path, passport: dict[str, Any]) -> Dictionary:
         if oid not in self._rows:
-            raise _wrong(
-                file, f"нет данных справочника {oid}", f"the data of the dictionary {oid} is missing"
-            )
+            raise _wrong(file, _("the data of the dictionary {oid} is missing").format(oid=oid))
         source, rows, total = self._rows[oid]
         expected = max(total, _whole(passport.get("rowsCount")))
         if len(rows) < expected:
-            ru = f"строк {len(rows)} из {expected}: загрузите все страницы справочника"
-            raise _wrong(source, ru, f"{len(rows)} rows of {expected}: load all pages of the dictionary")
+            raise _wrong(
+                source,
+                _("{count} rows of {expected}: load all pages of the dictionary").format(
+                    count=len(rows), expected=expected
+                ),
+            )
         columns: dict[str, None] = {}
         cells = [_cells(source, number, row) for number, row in enumerate(rows, 1)]
         for row in cells:
@@ -244,9 +242,7 @@ def _cells(file: Path, number: int, row: Any) -> dict[str, str]:
     if isinstance(row, list) and all(isinstance(cell, dict) and "column" in cell for cell in row):
         row = {str(cell["column"]): cell.get("value") for cell in row}
     if not isinstance(row, dict):
-        raise _wrong(
-            file, f"запись {number}: это не строка справочника", f"record {number} is not a dictionary row"
-        )
+        raise _wrong(file, _("record {number} is not a dictionary row").format(number=number))
     return {column: _text(value) for column, value in row.items()}
 
 
@@ -260,8 +256,7 @@ def _text(value: Any) -> str:
 def _from_table(file: Path) -> Dictionary:
     named = _NAMED.search(file.name)
     if named is None:
-        ru = "назовите файл по OID справочника: 1.2.643.5.1.13.13.11.1002.csv"
-        raise _wrong(file, ru, "name the file by the dictionary's OID: 1.2.643.5.1.13.13.11.1002.csv")
+        raise _wrong(file, _("name the file by the dictionary's OID: 1.2.643.5.1.13.13.11.1002.csv"))
     oid = named["oid"]
     metadata: dict[str, Any] = {}
     if (index := file.with_name(INDEX)).is_file():
@@ -269,9 +264,11 @@ def _from_table(file: Path) -> Dictionary:
         metadata = contents.get(oid, {}) if isinstance(contents, dict) else {}
     version = metadata.get("version") or named["version"]
     if version is None:
-        ru = f"неизвестна версия: положите рядом {INDEX} или назовите файл {oid}_ВЕРСИЯ.csv"
         raise _wrong(
-            file, ru, f"the version is unknown: put {INDEX} beside it, or name the file {oid}_VERSION.csv"
+            file,
+            _("the version is unknown: put {index} beside it, or name the file {oid}_VERSION.csv").format(
+                index=INDEX, oid=oid
+            ),
         )
     tables = _tables(file, metadata.get("columns") or ())
     columns = list(tables[0].columns)
@@ -279,8 +276,12 @@ def _from_table(file: Path) -> Dictionary:
     rows = [_row(file, table, line, columns, code) for table in tables for line in table.lines]
     _restore_integers(rows, columns)
     if len(rows) != (expected := _whole(metadata.get("rows"))) and expected:
-        ru = f"строк {len(rows)}, а в {INDEX} указано {expected}"
-        raise _wrong(file, ru, f"{len(rows)} rows where {INDEX} says {expected}")
+        raise _wrong(
+            file,
+            _("{count} rows where {index} says {expected}").format(
+                count=len(rows), index=INDEX, expected=expected
+            ),
+        )
     return _sound(
         file, Dictionary(oid, _version(file, version), str(metadata.get("name") or oid), columns, rows)
     )
@@ -288,18 +289,24 @@ def _from_table(file: Path) -> Dictionary:
 
 def _row(file: Path, table: Table, line: Line, columns: list[str], code: int | None) -> list[str]:
     """Return the cells of a line. `code` is the position of the key column."""
-    ru = f"лист «{table.sheet}», строка {line.number}" if table.sheet else f"строка {line.number}"
-    en = f'sheet "{table.sheet}", line {line.number}' if table.sheet else f"line {line.number}"
+    message = (
+        _('sheet "{sheet}", line {number}').format(sheet=table.sheet, number=line.number)
+        if table.sheet
+        else _("line {number}").format(number=line.number)
+    )
     if (misfit := table.misfit(line)) and misfit[0] > misfit[1]:
         raise _wrong(
             file,
-            f"{ru}: ячеек {misfit[0]}, а столбцов {misfit[1]}",
-            f"{en}: {misfit[0]} cells for {misfit[1]} columns",
+            _("{reason}: {misfit} cells for {other_misfit} columns").format(
+                reason=message, misfit=misfit[0], other_misfit=misfit[1]
+            ),
         )
     cells = [_text(table.cell(line, column)) for column in columns]
     for position, cell in enumerate(cells):
         if (position == code or is_error_value(cell)) and (corruption := corruption_of(cell)):
-            raise _wrong(file, f"{ru}: {corruption[0]}", f"{en}: {corruption[1]}")
+            raise _wrong(
+                file, verbatim("{reason}: {corruption}").format(reason=message, corruption=corruption)
+            )
     return cells
 
 
@@ -326,10 +333,9 @@ def _tables(file: Path, columns: Sequence[str]) -> list[Table]:
     try:
         first = read_table(file, name_of, columns)
     except OSError as error:
-        ru, en = reason(file, error)
-        raise Fatal("MM-DICT-FILE", ru, en) from error
+        raise Fatal("MM-DICT-FILE", reason(file, error)) from error
     except TableError as error:
-        raise _wrong(file, error.ru, error.en) from error
+        raise _wrong(file, Message.of(error)) from error
     tables = [first]
     for sheet in first.other_sheets:
         with suppress(TableError):  # a sheet without these columns contains notes
@@ -350,7 +356,7 @@ def _with_all_columns(table: Table) -> Table:
 # ---------------------------------------------------------------- validation
 def _version(file: Path, version: Any) -> str:
     if not isinstance(version, str) or not _VERSION.fullmatch(version.strip()):
-        raise _wrong(file, f"это не версия справочника: {version}", f"invalid dictionary version: {version}")
+        raise _wrong(file, _("invalid dictionary version: {version}").format(version=version))
     return version.strip()
 
 
@@ -359,10 +365,14 @@ def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
     code, name = dictionary.code_index, dictionary.name_index
     if code is None or name is None:
         available = ", ".join(dictionary.columns)[:200]
-        ru = f"нет столбца с кодом или с названием; есть {available}"
-        raise _wrong(file, ru, f"there is no column of codes, or none of names; there are {available}")
+        raise _wrong(
+            file,
+            _("there is no column of codes, or none of names; there are {available}").format(
+                available=available
+            ),
+        )
     if not dictionary.rows:
-        raise _wrong(file, "в справочнике нет строк", "the dictionary has no rows")
+        raise _wrong(file, _("the dictionary has no rows"))
     # If the code column is not the registry's ID, official rows may have no code and are skipped.
     own_key = dictionary.place("ID") in (code, None)
     rows = [list(row) for row in dictionary.rows if row[code] or own_key]
@@ -372,25 +382,19 @@ def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
     seen: dict[str, bool] = {}
     for number, row in enumerate(rows, 1):
         if not row[code]:
-            raise _wrong(file, f"запись {number} без кода", f"record {number} has no code")
+            raise _wrong(file, _("record {number} has no code").format(number=number))
         if not row[name]:
-            ru, en = (
-                f"запись {number} ({row[code]}) без названия",
-                f"record {number} ({row[code]}) has no name",
-            )
-            raise _wrong(file, ru, en)
+            raise _wrong(file, _("record {number} ({row}) has no name").format(number=number, row=row[code]))
         if _NUMBER_IN_SHORT.fullmatch(row[code]):
-            ru = (
-                f"запись {number}: код {row[code]} сокращён электронной таблицей; "
-                "возьмите файл справочной системы"
+            raise _wrong(
+                file,
+                _(
+                    "record {number}: a spreadsheet has shortened the code {row}; "
+                    "take the register's own file"
+                ).format(number=number, row=row[code]),
             )
-            en = (
-                f"record {number}: a spreadsheet has shortened the code {row[code]}; "
-                "take the register's own file"
-            )
-            raise _wrong(file, ru, en)
         in_force = not dictionary.is_expired(row)
         if in_force and seen.get(row[code]):
-            raise _wrong(file, f"код {row[code]} повторён", f"the code {row[code]} is there twice")
+            raise _wrong(file, _("the code {row} is there twice").format(row=row[code]))
         seen[row[code]] = in_force or seen.get(row[code], False)
     return msgspec.structs.replace(dictionary, rows=rows)

@@ -41,6 +41,8 @@ from medmost.systems.soap.envelope import (
     read_message,
     text_of,
 )
+from medmost.translation import gettext as _
+from medmost.translation import verbatim
 
 ERRORS: Final = "remd-errors.csv"
 """The file that maps each РЭМД error code to an action.
@@ -85,7 +87,7 @@ class ErrorAction(msgspec.Struct, frozen=True):
     en: str
 
 
-_UNKNOWN_CODE_ADVICE: Final = ErrorAction("", "неизвестный код РЭМД", "РЭМД returned an unknown code")
+_UNKNOWN_CODE_ADVICE: Final = ErrorAction("", *_("РЭМД returned an unknown code"))
 
 
 class Search(msgspec.Struct, frozen=True, kw_only=True):
@@ -98,9 +100,7 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     snils: str = ""  # the patient's СНИЛС (11 digits), or empty for all patients
 
 
-_SEARCH_REJECTED_ADVICE: Final = ErrorAction(
-    "", "РЭМД не отвечает на поиск документов", "РЭМД rejected the document search"
-)
+_SEARCH_REJECTED_ADVICE: Final = ErrorAction("", *_("РЭМД rejected the document search"))
 
 
 class RemdResponse(msgspec.Struct, frozen=True):
@@ -268,16 +268,14 @@ def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, Err
         if action.next == "later":
             transient = Transient(
                 "MM-REMD-LATER",
-                f"РЭМД: {action.ru} ({code})",
-                f"РЭМД: {action.en} ({code})",
+                verbatim("РЭМД: {action} ({code})").format(action=action, code=code),
                 retry_after=RETRY_DELAY_SECONDS,
                 arrived=False,
             )
         elif action.next == "version":
             transient = Transient(
                 NUMBER_TAKEN,
-                f"РЭМД: {action.ru} ({code})",
-                f"РЭМД: {action.en} ({code})",
+                verbatim("РЭМД: {action} ({code})").format(action=action, code=code),
                 retry_after=1.0,
                 arrived=False,
             )
@@ -289,11 +287,13 @@ def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, Err
         return rejected
     if transient is not None:
         return RemdResponse("refused" if transient.code == NUMBER_TAKEN else "later", error=transient)
-    no_reason = ErrorAction("", "РЭМД отказал без причины", "РЭМД rejected the request without a reason")
+    no_reason = ErrorAction("", *_("РЭМД rejected the request without a reason"))
     return RemdResponse("refused", error=_rejection(_FALLBACK_CODE, "", no_reason))
 
 
 def _rejection(code: str, detail: str, advice: ErrorAction) -> Refused:
     reason = f"{advice.ru}. РЭМД: {detail}" if detail else advice.ru
     local_code = _CODE_BY_CATEGORY.get(advice.next, _FALLBACK_CODE)
-    return Refused(local_code, f"{advice.ru} ({code})", f"{advice.en} ({code})", said=code, reason=reason)
+    return Refused(
+        local_code, verbatim("{advice} ({code})").format(advice=advice, code=code), said=code, reason=reason
+    )

@@ -24,6 +24,7 @@ from medmost.store.database import Database
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import Write
+from medmost.translation import gettext as _
 
 FIRST_SEARCH_SECONDS: Final = 600.0
 """Seconds before the first search for an unconfirmed document. The delay doubles with each search."""
@@ -159,9 +160,7 @@ class Registration:
             Stale: The patient withdrew consent after the delivery started.
         """
         if not outcomes.can_submit(tx, self._context, document):
-            raise Stale(
-                "MM-SYS-STALE", "Согласия пациента больше нет", "the patient's consent is no longer active"
-            )
+            raise Stale("MM-SYS-STALE", _("the patient's consent is no longer active"))
         versions = {
             oid: dictionary.version
             for oid, dictionary in self._shelf.take(tx, [KINDS_OF_DOCUMENTS, SIGNER_ROLES_OID]).items()
@@ -169,10 +168,7 @@ class Registration:
         missing = [oid for oid in (KINDS_OF_DOCUMENTS, SIGNER_ROLES_OID) if oid not in versions]
         if missing:
             raise missing_data_error(
-                [
-                    DataProblem("", f"Нет справочника {oid}", f"the dictionary {oid} is not loaded")
-                    for oid in missing
-                ]
+                [DataProblem("", *_("the dictionary {oid} is not loaded").format(oid=oid)) for oid in missing]
             )
         contents = document.contents
         source = self._context.stored(tx, [document.pair])[document.pair].pair.emias.doc

@@ -14,6 +14,7 @@ from medmost.features.runs.audit.schemas import Finding
 from medmost.features.runs.schemas import FieldValues, ShowFindingValues, ShowRun
 from medmost.features.runs.service import show_run
 from medmost.systems.http.limits import request_purpose
+from medmost.translation import gettext as _
 
 
 async def show_finding_values(app: App, request: ShowFindingValues) -> list[FieldValues]:
@@ -26,8 +27,7 @@ async def show_finding_values(app: App, request: ShowFindingValues) -> list[Fiel
     report = run.report or {}
     findings = (report.get("compared") or report).get("findings") or []
     if not 0 <= request.number < len(findings):
-        ru, en = "Такого расхождения в отчёте нет", "the report contains no such finding"
-        raise Fatal("MM-RUN-NONE", ru, en)
+        raise Fatal("MM-RUN-NONE", _("the report contains no such finding"))
     finding = msgspec.convert(findings[request.number], Finding)
     values_by_side = {side: await _fetch_fields(app, finding, side) for side in BOTH}
     fields = finding.fields or [field.name for field in app.context.kind(finding.kind).fields]

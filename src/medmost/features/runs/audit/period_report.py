@@ -23,7 +23,7 @@ def write_period(
     Raises:
         Fatal: MM-AUDIT-REPORT if the suffix is unsupported or the file cannot be written.
     """
-    titles = {name: kind.title_ru if lang == "ru" else kind.title_en for name, kind in kinds.items()}
+    titles = {name: kind.title.text(lang) for name, kind in kinds.items()}
     headers = [word(name, lang) for name in ("what", "former_period", "present_period", "change")]
     by_what = [
         _row(word(name, lang), previous.by_what[name], count) for name, count in current.by_what.items()

@@ -22,6 +22,7 @@ from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
 from medmost.features.runs.store import Run
 from medmost.files.access import reason
 from medmost.files.reports import Sheet, page, workbook
+from medmost.translation import gettext as _
 
 SUFFIXES = (".json", ".html", ".xlsx")
 CATEGORIES = tuple(name for name, annotation in KindCounts.__annotations__.items() if annotation == "int")
@@ -40,8 +41,9 @@ def check_target(path: Path) -> Path:
         allowed = ", ".join(SUFFIXES)
         raise Fatal(
             "MM-AUDIT-REPORT",
-            f"Имя отчёта {path.name} должно оканчиваться на одно из: {allowed}",
-            f"the report file name {path.name} must end in one of {allowed}",
+            _("the report file name {path} must end in one of {allowed}").format(
+                path=path.name, allowed=allowed
+            ),
         )
     return path
 
@@ -90,11 +92,11 @@ def render_report(
     """
     if suffix == ".json":
         return msgspec.json.format(msgspec.json.encode(data)) + b"\n"
-    titled = {words[name][lang == "en"]: sheet for name, sheet in sheets.items()}
+    titled = {words[name].text(lang): sheet for name, sheet in sheets.items()}
     if suffix == ".xlsx":
         return workbook(titled)
     return page(
-        template, package, lang=lang, w=lambda name: words[name][lang == "en"], sheets=titled, **variables
+        template, package, lang=lang, w=lambda name: words[name].text(lang), sheets=titled, **variables
     ).encode()
 
 
@@ -108,16 +110,14 @@ def write_report_file(path: Path, content: bytes) -> None:
         path.touch(mode=0o600)
         path.write_bytes(content)
     except OSError as error:
-        ru, en = reason(path, error)
+        message = reason(path, error)
         raise Fatal(
-            "MM-AUDIT-REPORT",
-            f"Отчёт не записан: {ru}",
-            f"could not write the report: {en}",
+            "MM-AUDIT-REPORT", _("could not write the report: {reason}").format(reason=message)
         ) from error
 
 
 def _titles(kinds: Mapping[str, Kind], lang: Lang) -> dict[str, str]:
-    return {name: kind.title_ru if lang == "ru" else kind.title_en for name, kind in kinds.items()}
+    return {name: kind.title.text(lang) for name, kind in kinds.items()}
 
 
 def _sheets(report: AuditReport, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Sheet]:
@@ -224,11 +224,11 @@ def in_words(plan: str, kind: Kind, lang: Lang) -> str:
     """Return a localized description of a planned repair (see `audit.repair.plan`)."""
     parts = []
     for part in filter(None, plan.split("; ")):
-        target, _, action = part.partition(" ")
+        target, __, action = part.partition(" ")
         if target == "person":
             parts.append(word("by_person", lang) + (f": {word(action, lang)}" if action else ""))
         else:
-            operation, _, names = action.partition(" ")
+            operation, __, names = action.partition(" ")
             fields = ", ".join(kind.title_of(name, lang) for name in names.split(", ") if name)
             parts.append(f"{word(f'at_{target}', lang)}: {word(f'to_{operation}', lang)} {fields}".strip())
     return "; ".join(parts)

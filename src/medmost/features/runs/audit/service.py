@@ -46,7 +46,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> Audited:
         result = await _process_report(app, request, report, run)
     titles, lang = {name: mapping.kind for name, mapping in app.context.mappings.items()}, request.lang
     result["totals"] = [
-        {"title": titles[kind].title_ru if lang == "ru" else titles[kind].title_en, **counts}
+        {"title": titles[kind].title.text(lang), **counts}
         for kind, counts in report.summary()["kinds"].items()
     ]
     unknown = [finding for finding in report.foreign if finding.what == "document_unknown"]
@@ -55,7 +55,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> Audited:
     result["unsent"] = [
         {
             "kind": kind,
-            "title": titles[kind].title_ru if lang == "ru" else titles[kind].title_en,
+            "title": titles[kind].title.text(lang),
             "stage": str(stage),
         }
         for kind in app.context.mappings

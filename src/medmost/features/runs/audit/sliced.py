@@ -34,6 +34,7 @@ from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import Progress, no_progress
 from medmost.store.records import counts, pairs
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 
 SLICE_RECORDS = 50_000
 MAX_SMALL_KIND_PAIRS = 1_000
@@ -104,11 +105,7 @@ async def audit_in_slices(app: App, kinds: Sequence[str], scope: Scope, run: Run
             part.result = {}
         finished += batch
     if not finished or len(finished) != slice_count:
-        raise Transient(
-            "MM-RUN-REPLACED",
-            "Эту сверку заменила другая, запущенная позже: см. medmost runs list",
-            "a later audit has replaced this one: see medmost runs list",
-        )
+        raise Transient("MM-RUN-REPLACED", _("a later audit has replaced this one: see medmost runs list"))
     if scope == "nightly":
         report.partial = [kind for kind in kinds if any(part.kind == kind and part.side for part in finished)]
         await _recheck_earlier_findings(app, report)

@@ -15,6 +15,7 @@ from medmost.terminal.execute import ask
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.translation import gettext as _
 
 
 def migrate(
@@ -37,7 +38,7 @@ def migrate(
     An interrupted migration resumes automatically. Exit with 1 if differences remain or errors occur.
     """
     if report is not None and not dry_run:
-        raise typer.BadParameter(localized("--report требует --dry-run", "--report requires --dry-run"))
+        raise typer.BadParameter(localized(_("--report requires --dry-run")))
     if per_minute is not None:  # applies to this process only; a running server uses its own settings
         for system in ("GOSUSLUGI", "EMIAS"):
             os.environ[f"MEDMOST_SYSTEMS__{system}__PER_MINUTE"] = str(per_minute)
@@ -82,53 +83,39 @@ def print_migration(result: dict[str, Any]) -> None:
     """Print the status after a migration, the backup path, the audit result and how to sign it off."""
     print_synced(result)
     if result["backup"]:
-        print_localized(
-            f"Резервная копия до миграции: {result['backup']}",
-            f"Backup before the migration: {result['backup']}",
-        )
+        print_localized(_("Backup before the migration: {backup}").format(backup=result["backup"]))
     compared = result.get("compared")
     if compared is None:
-        ru = "Сверка пропущена: ни один тип данных ещё не на этапе full"
-        print_localized(ru, "Audit skipped: no data type is in stage full yet")
+        print_localized(_("Audit skipped: no data type is in stage full yet"))
     elif compared["healthy"]:
-        print_localized("Сверка: новых расхождений нет", "Audit: no new differences")
+        print_localized(_("Audit: no new differences"))
     else:
-        print_localized(
-            "Сверка: есть расхождения, см. medmost audit", "Audit: differences found, see medmost audit"
-        )
+        print_localized(_("Audit: differences found, see medmost audit"))
     run = result["run"]
-    print_localized(
-        f"Утвердить результат: medmost runs sign migration {run}",
-        f"To sign off the result: medmost runs sign migration {run}",
-    )
+    print_localized(_("To sign off the result: medmost runs sign migration {run}").format(run=run))
 
 
 def print_plan(result: dict[str, Any]) -> None:
     """Print a migration plan, with one row for each kind, outcome and target system."""
     from medmost.features.runs.migration.report import LABELS
 
-    rows = table(*(localized(*LABELS[name]) for name in ("kind", "what", "side", "count")))
+    rows = table(*(localized(LABELS[name]) for name in ("kind", "what", "side", "count")))
     for group in result["groups"]:
-        side = localized(*LABELS[group["side"]]) if group["side"] else ""
-        rows.add_row(
-            display_name(group["kind"]), localized(*LABELS[group["what"]]), side, str(group["count"])
-        )
+        side = localized(LABELS[group["side"]]) if group["side"] else ""
+        rows.add_row(display_name(group["kind"]), localized(LABELS[group["what"]]), side, str(group["count"]))
     out.print(rows)
     for source, code in result["errors"].items():
         out.print(f"{', '.join(map(display_name, source.split()))}: {code}", style="red")
     write_count = result["planned"]
-    print_localized(
-        f"К отправке записей: {write_count}. Данные не изменены",
-        f"Records to send: {write_count}. Nothing was written",
-    )
+    print_localized(_("Records to send: {write_count}. Nothing was written").format(write_count=write_count))
 
 
 def print_period(result: dict[str, Any]) -> None:
     """Print the audit statistics of the current and the previous period side by side."""
     current, previous = result["present"], result["former"]
-    rows = table("", localized("текущий период", "current period"), localized("предыдущий", "previous"))
+    rows = table("", localized(_("current period")), localized(_("previous")))
     labels = {
-        "audits": localized("сверок", "audits"),
+        "audits": localized(_("audits")),
         "objects": translate("Records", context="count"),
         "found": translate("Findings"),
         "repaired": translate("repaired"),
@@ -142,13 +129,13 @@ def print_period(result: dict[str, Any]) -> None:
 
 def print_audit(result: dict[str, Any]) -> None:
     """Print the counts for each kind and the newly found differences."""
-    known_label = localized("известные расхождения", "known differences")
+    known_label = localized(_("known differences"))
     totals = table(
         translate("Data type"),
         translate("Records", context="count"),
         translate("In sync"),
         known_label,
-        localized("новые", "new"),
+        localized(_("new")),
     )
     for row in result["totals"]:
         known = row["objects"] - row["level"] - row["findings"]
@@ -157,23 +144,22 @@ def print_audit(result: dict[str, Any]) -> None:
     if result["lines"]:
         findings = table(
             translate("Data type"),
-            localized("расхождение", "difference"),
+            localized(_("difference")),
             translate("Record"),
             translate("fields"),
-            localized("исправление", "repair"),
+            localized(_("repair")),
         )
-        for kind, what, key, fields, _, _, repair in result["lines"]:
+        for kind, what, key, fields, __, __, repair in result["lines"]:
             findings.add_row(kind, what, key, fields, repair)
         out.print(findings)
     if omitted := len(result["findings"]) - len(result["lines"]):
-        ru = f"И ещё {omitted}: medmost audit --report ФАЙЛ.html"
-        print_localized(ru, f"{omitted} more: medmost audit --report FILE.html")
+        print_localized(_("{omitted} more: medmost audit --report FILE.html").format(omitted=omitted))
     if released := (result.get("repaired") or {}).get("released"):
-        print_localized(f"Выведено из карантина: {released}", f"Released from quarantine: {released}")
+        print_localized(_("Released from quarantine: {released}").format(released=released))
     print_coverage(result)
     print_repair_advice(result)
     if result["healthy"]:
-        print_localized("Новых расхождений нет", "No new differences")
+        print_localized(_("No new differences"))
 
 
 def print_coverage(result: dict[str, Any]) -> None:
@@ -181,12 +167,12 @@ def print_coverage(result: dict[str, Any]) -> None:
     for kind in result.get("partial", ()):
         times = [part["verified_at"] for part in result["slices"] if part["kind"] == kind]
         if None in times:
-            ru, en = "некоторые части ещё не проверялись", "some slices have not been verified yet"
+            message = _("some slices have not been verified yet")
         else:
             oldest = at(min(times))
-            ru, en = f"самая давняя проверка части: {oldest}", f"the oldest slice was verified on {oldest}"
+            message = _("the oldest slice was verified on {oldest}").format(oldest=oldest)
         name = display_name(kind)
-        print_localized(f"{name}: проверена часть записей, {ru}", f"{name}: audited in part; {en}")
+        print_localized(_("{name}: audited in part; {reason}").format(name=name, reason=message))
 
 
 def print_repair_advice(result: dict[str, Any]) -> None:
@@ -197,16 +183,17 @@ def print_repair_advice(result: dict[str, Any]) -> None:
     )
     if manual:
         print_localized(
-            f"Двойной ввод: {manual} из них должны внести сотрудники, см. medmost entries list",
-            f"Double entry: staff must enter {manual} of them, see medmost entries list",
+            _("Double entry: staff must enter {manual} of them, see medmost entries list").format(
+                manual=manual
+            )
         )
     for row in unsent.values():
         print_localized(
-            f"{row['title']}: на этапе {row['stage']} запись отключена. Расхождения будут исправлены "
-            "на этапе roll-out, см. medmost stage show",
-            f"{row['title']}: writes are disabled in stage {row['stage']}. The differences will be fixed "
-            "in stage roll-out, see medmost stage show",
+            _(
+                "{title}: writes are disabled in stage {stage}. The differences will be fixed in stage "
+                "roll-out, see medmost stage show"
+            ).format(title=row["title"], stage=row["stage"])
         )
     repairable = len(findings) - manual - sum(finding.get("kind") in unsent for finding in findings)
     if repairable and not result.get("repaired"):
-        print_localized("Исправить: medmost audit --repair", "To fix them: medmost audit --repair")
+        print_localized(_("To fix them: medmost audit --repair"))

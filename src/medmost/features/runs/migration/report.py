@@ -13,43 +13,42 @@ from medmost.features.runs.migration.dry_run import Plan
 from medmost.features.runs.schemas import Group
 from medmost.files.reports import Sheet
 from medmost.i18n.system_titles import TitledTexts
+from medmost.translation import Message, pgettext
+from medmost.translation import gettext as _
 
-_LABELS: Final[dict[str, tuple[str, str]]] = {
-    "title": ("План миграции", "Plan of a migration"),
-    "nothing": (
-        "Пробный прогон: ни в одну систему ничего не записано",
-        "A dry run: nothing was written anywhere",
-    ),
-    "read": ("Прочитано записей", "Records read"),
-    "writes": ("Будет записей в систему", "Writes to come"),
-    "kind": ("Тип данных", "Data type"),
-    "counts": ("Что будет сделано", "What will be done"),
-    "fields": ("Какие поля", "Which fields"),
-    "examples": ("Примеры", "Examples"),
-    "what": ("Что", "What"),
-    "side": ("Система", "System"),
-    "count": ("Объектов", "Objects"),
-    "decided": ("Из них решает владелец поля", "Of these decided by a field's owner"),
-    "field": ("Поле", "Field"),
-    "key": ("Ключ (скрыт)", "Key (masked)"),
-    "ref_gosuslugi": ("Запись Госуслуг", "Gosuslugi record"),
-    "ref_emias": ("Запись ЕМИАС", "EMIAS record"),
-    "differences": ("Госуслуги → ЕМИАС (значения скрыты)", "Gosuslugi → EMIAS (values masked)"),
-    "errors": ("Не прочитано до конца", "Not read to the end"),
-    "gosuslugi": ("Госуслуги", "Gosuslugi"),
-    "emias": ("ЕМИАС", "EMIAS"),
-    "link": ("Связать: совпадают", "Link: they agree"),
-    "level": ("Уже связаны и совпадают", "Already linked and in sync"),
-    "create": ("Создать", "Create"),
-    "update": ("Изменить", "Update"),
-    "delete": ("Удалить", "Delete"),
-    "differ": ("Расходятся: решает оператор", "Differ: an operator decides"),
-    "refuse": ("Не связывать: возможный дубль или отказ", "Not linked: ambiguous or refused"),
-    "invalid": ("Не подходят под сопоставление", "Do not fit the mapping"),
-    "foreign": ("Нет в системе-источнике", "Not in the source system"),
-    "no_consent": ("Нет согласия", "No consent"),
-    "alone": ("Верны в одной системе", "Correct in one system"),
-    "unread": ("Ещё не прочитаны", "Not read yet"),
+_LABELS: Final[dict[str, Message]] = {
+    "title": _("Plan of a migration"),
+    "nothing": _("A dry run: nothing was written anywhere"),
+    "read": _("Records read"),
+    "writes": _("Writes to come"),
+    "kind": _("Data type"),
+    "counts": _("What will be done"),
+    "fields": _("Which fields"),
+    "examples": _("Examples"),
+    "what": _("What"),
+    "side": _("System"),
+    "count": _("Objects"),
+    "decided": _("Of these decided by a field's owner"),
+    "field": _("Field"),
+    "key": _("Key (masked)"),
+    "ref_gosuslugi": _("Gosuslugi record"),
+    "ref_emias": _("EMIAS record"),
+    "differences": _("Gosuslugi → EMIAS (values masked)"),
+    "errors": _("Not read to the end"),
+    "gosuslugi": _("Gosuslugi"),
+    "emias": _("EMIAS"),
+    "link": _("Link: they agree"),
+    "level": _("Already linked and in sync"),
+    "create": _("Create"),
+    "update": _("Update"),
+    "delete": _("Delete"),
+    "differ": _("Differ: an operator decides"),
+    "refuse": _("Not linked: ambiguous or refused"),
+    "invalid": pgettext("runs", "Do not fit the mapping"),
+    "foreign": _("Not in the source system"),
+    "no_consent": _("No consent"),
+    "alone": _("Correct in one system"),
+    "unread": _("Not read yet"),
 }
 LABELS: Final = TitledTexts(_LABELS)
 
@@ -80,14 +79,14 @@ def plan_file(plan: Plan, suffix: str, kinds: Mapping[str, Kind], lang: Lang = "
 
 def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Sheet]:
     def label(name: str) -> str:
-        return LABELS[name][lang == "en"]
+        return LABELS[name].text(lang)
 
     def headers(*names: str) -> list[str]:
         return [label(name) for name in names]
 
     def group_cells(group: Group) -> list[Any]:
         return [
-            kinds[group.kind].title_ru if lang == "ru" else kinds[group.kind].title_en,
+            kinds[group.kind].title.text(lang),
             label(group.what),
             label(group.side) if group.side else "",
         ]

@@ -15,6 +15,8 @@ from medmost.files.validation import suggest_spelling
 from medmost.files.yaml_source import YamlSource
 from medmost.systems.adapter.definition.language import ROOT_PATH, Request, SystemFile
 from medmost.systems.adapter.templates import names_in, names_in_body
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 _COMMON_PLACEHOLDERS = ("collection", "session")
 """Placeholders that are available in the parameters and body of every request."""
@@ -61,13 +63,13 @@ class _Validator:
         yield from self._meanings()
         yield from self._added()
 
-    def _error(self, where: str, ru: str, en: str, allowed: Iterable[str] = ()) -> _LineError:
+    def _error(self, where: str, message: Message, allowed: Iterable[str] = ()) -> _LineError:
         listed = ", ".join(allowed)
         if listed:
-            ru, en = f"{ru}; допустимо: {listed}", f"{en}; allowed: {listed}"
+            message = _("{reason}; allowed: {listed}").format(reason=message, listed=listed)
         line = self._located.line(where)
-        error = self._located.wrong(self._located.codes.rule, line, "", ru, en)
-        failure = _LineError(error.code, error.ru, error.en)
+        error = self._located.wrong(self._located.codes.rule, line, "", message)
+        failure = _LineError(error.code, Message.of(error))
         failure.line = line
         return failure
 
@@ -78,14 +80,14 @@ class _Validator:
             if not whole and paths.parse(place) is None:
                 yield self._error(
                     where,
-                    f"«{place}» — не путь",
-                    f'"{place}" is not a path',
+                    _('"{place}" is not a path').format(place=place),
                     ("name", "section.name", "list[key=value].name", "list[0]"),
                 )
         if not _is_time_zone(self._system.record.changed.zone):
-            ru, en = "нет такого часового пояса", "there is no such time zone"
             yield self._error(
-                "$.record.changed.zone", ru, en, ("UTC", "Europe/Moscow", "Asia/Yekaterinburg", "…")
+                "$.record.changed.zone",
+                _("there is no such time zone"),
+                ("UTC", "Europe/Moscow", "Asia/Yekaterinburg", "…"),
             )
 
     def _addresses(self) -> Iterator[_LineError]:
@@ -97,16 +99,13 @@ class _Validator:
             if not address.startswith(("/", "{records}")) or address.startswith("//"):
                 yield self._error(
                     where,
-                    f"«{address}»: адрес начинается с / или {{records}}, узел указан только в systems.toml",
-                    f'"{address}": an address begins with / or {{records}}, the host stands in systems.toml '
-                    "only",
+                    _(
+                        '"{address}": an address begins with / or {{records}}, the host stands in '
+                        "systems.toml only"
+                    ).format(address=address),
                 )
             elif "?" in address or "#" in address or not address.isprintable():
-                yield self._error(
-                    where,
-                    "в адресе лишние знаки: параметры указывают в ask",
-                    "parameters of an address stand in `ask`",
-                )
+                yield self._error(where, _("parameters of an address stand in `ask`"))
 
     def _texts(self, what: str) -> Iterator[tuple[str, str]]:
         """Yield every string that the schema annotates as `what`, with its path in the file."""
@@ -186,8 +185,7 @@ class _Validator:
             if method == "GET" and isinstance(member, dict | list | None):
                 yield self._error(
                     f"{where}.{keyword}.{name}",
-                    "в адресе могут быть только простые параметры; вложенное передаёт method: POST",
-                    "an address holds plain parameters only; `method: POST` carries what is nested",
+                    _("an address holds plain parameters only; `method: POST` carries what is nested"),
                 )
 
     def _members(self, where: str, body: Any, allowed: tuple[str, ...]) -> Iterator[_LineError]:
@@ -213,21 +211,18 @@ class _Validator:
         for name, text in headers.items():
             if name.lower() in ours:
                 yield self._error(
-                    f"{where}.{name}",
-                    f"заголовок {name} пишет сам medmost",
-                    f"medmost itself writes the header {name}",
+                    f"{where}.{name}", _("medmost itself writes the header {name}").format(name=name)
                 )
             elif not (name + text).isprintable() or not name.isascii() or " " in name or ":" in name:
-                yield self._error(f"{where}.{name}", "это не заголовок", "this is no header")
+                yield self._error(f"{where}.{name}", _("this is no header"))
 
     def _names(self, where: str, text: str, allowed: tuple[str, ...]) -> Iterator[_LineError]:
         for name in names_in(text):
             if name not in allowed:
-                ru, en = suggest_spelling(name, allowed)
+                message = suggest_spelling(name, allowed)
                 yield self._error(
                     where,
-                    f"здесь нет имени {{{name}}}{ru}",
-                    f"there is no name {{{name}}} here{en}",
+                    _("there is no name {{{name}}} here{reason}").format(name=name, reason=message),
                     (f"{{{placeholder}}}" for placeholder in allowed),
                 )
 
@@ -235,16 +230,15 @@ class _Validator:
     def _login(self) -> Iterator[_LineError]:
         login = self._system.login
         if login.by in ("client credentials", "session", "esia") and login.at is None:
-            ru, en = f"для входа «{login.by}» нужно слово at", f'login "{login.by}" needs `at`'
-            yield self._error("$.login", ru, en)
+            yield self._error("$.login", _('login "{by}" needs `at`').format(by=login.by))
         sent, token = login.body or login.form or login.headers, login.token or login.cookie
         if login.by == "session" and not (sent and token):
             yield self._error(
                 "$.login",
-                "для входа session нужно, что отправить (body, form или headers) "
-                "и где взять токен (token или cookie)",
-                "login `session` needs what to send (`body`, `form` or `headers`) and where the token is "
-                "(`token` or `cookie`)",
+                _(
+                    "login `session` needs what to send (`body`, `form` or `headers`) and where the token "
+                    "is (`token` or `cookie`)"
+                ),
             )
 
     def _pages(self) -> Iterator[_LineError]:
@@ -253,22 +247,17 @@ class _Validator:
         required = ("since",) if isinstance(pages.size, int) or pages.by == "whole" else ("since", "size")
         for name in required:
             if name not in names:
-                yield self._error("$.list.ask", f"в вопросе нет {{{name}}}", f"nothing asks with {{{name}}}")
+                yield self._error("$.list.ask", _("nothing asks with {{{name}}}").format(name=name))
         if pages.by == "whole":
             return
         if pages.by == "border":
             if not names & {"page", "offset"}:
-                yield self._error(
-                    "$.list.ask",
-                    "страницам by: border нужно {page} или {offset}",
-                    "pages by `border` need {page} or {offset}",
-                )
+                yield self._error("$.list.ask", _("pages by `border` need {page} or {offset}"))
             return
         if pages.at is None:
-            ru, en = f"страницам by: {pages.by} нужно at", f"pages by `{pages.by}` need `at`"
-            yield self._error("$.list.pages", ru, en)
+            yield self._error("$.list.pages", _("pages by `{by}` need `at`").format(by=pages.by))
         if pages.by == "token" and "token" not in names_in_body(config.next):
-            yield self._error("$.list", "в next нет {token}", "`next` does not ask with {token}")
+            yield self._error("$.list", _("`next` does not ask with {token}"))
 
     def _writes(self) -> Iterator[_LineError]:
         record = self._system.record
@@ -283,18 +272,12 @@ class _Validator:
                 placeholders.add("version")
             if write.guard is None and not placeholders & {"version", "tag"}:
                 yield self._error(
-                    f"$.{name}",
-                    "запись не проверяет версию: нужно {version}, {tag} или guard: read",
-                    "the write checks no version: it needs {version}, {tag} or `guard: read`",
+                    f"$.{name}", _("the write checks no version: it needs {version}, {tag} or `guard: read`")
                 )
             if "tag" in placeholders and record.version.tag is None and record.version.order != "time":
-                yield self._error(
-                    f"$.{name}", "{tag} не описан в record.version", "record.version tells no `tag`"
-                )
+                yield self._error(f"$.{name}", _("{tag} is not defined in record.version"))
         if self._system.create.guard is not None:
-            yield self._error(
-                "$.create.guard", "до создания читать нечего", "there is nothing to read before a create"
-            )
+            yield self._error("$.create.guard", _("there is nothing to read before a create"))
 
     def _bulk(self) -> Iterator[_LineError]:
         """Check that a bulk write includes its record, version and idempotency key, like a single write."""
@@ -309,44 +292,40 @@ class _Validator:
         }
         for keyword, (body, names) in required.items():
             for name in sorted(names - {*names_in_body(body)}) if body is not None else ():
-                yield self._error(f"$.bulk.{keyword}", f"нет {{{name}}}", f"{{{name}}} is missing")
+                yield self._error(f"$.bulk.{keyword}", _("{{{name}}} is missing").format(name=name))
 
     def _find(self) -> Iterator[_LineError]:
         find, record = self._system.find, self._system.record
         if find.origin is not None and record.origin is None:
-            yield self._error("$.find.origin", "в record нет origin", "`record` tells no `origin`")
+            yield self._error("$.find.origin", _("`record` tells no `origin`"))
         if find.key is None:
             return
         if find.key.method == "GET" and (find.key.body is not None or find.key.form or not find.key.fields):
             yield self._error(
                 "$.find.key.method",
-                "ключ — это номер полиса, он не пишется в адрес; по GET ищут только параметрами из fields, "
-                "в которых нет ничего личного",
-                "a key is a policy number: none stands in an address; GET searches by parameters of `fields` "
-                "only, which tell nothing of a person",
+                _(
+                    "a key is a policy number: none stands in an address; "
+                    "GET searches by parameters of `fields` only, which tell nothing of a person"
+                ),
                 ("POST",),
             )
         elif find.key.method == "POST" and (find.key.body is None) == (not find.key.form):
-            yield self._error(
-                "$.find.key", "нужно одно из двух: body или form", "one of `body` and `form` is needed"
-            )
+            yield self._error("$.find.key", _("one of `body` and `form` is needed"))
         if isinstance(find.key.body, dict) and "key" not in names_in_body(find.key.body):
-            yield self._error("$.find.key.body", "в body нет {key}", "`body` does not hold {key}")
+            yield self._error("$.find.key.body", _("`body` does not hold {key}"))
         for keyword in ("form", "fields"):
             for kind, members in getattr(find.key, keyword).items():
                 for member, text in members.items():
                     for place in names_in(text):
                         if paths.parse(place) is None:
                             where = f"$.find.key.{keyword}.{kind}.{member}"
-                            yield self._error(where, f"«{place}» — не путь", f'"{place}" is not a path')
+                            yield self._error(where, _('"{place}" is not a path').format(place=place))
 
     def _deletes(self) -> Iterator[_LineError]:
         system = self._system
         if system.read.gone and system.tombstones is None and system.record.deleted is None:
             yield self._error(
-                "$.read.gone",
-                "версию удалённой записи показывает tombstones, а его нет",
-                "`tombstones` shows the version of a deleted record, and there is none",
+                "$.read.gone", _("`tombstones` shows the version of a deleted record, and there is none")
             )
 
     def _added(self) -> Iterator[_LineError]:
@@ -355,14 +334,14 @@ class _Validator:
         for keyword in ("ids", "times", "signs"):
             for name in getattr(self._system, keyword):
                 if self._system.references:
-                    ru = f"references для серверов FHIR, {keyword} для остальных: нужно что-то одно"
-                    en = f"`references` are for FHIR servers, `{keyword}` for others: one of them is needed"
-                    yield self._error(f"$.{keyword}.{name}", ru, en)
+                    message = _(
+                        "`references` are for FHIR servers, `{keyword}` for others: one of them is needed"
+                    ).format(keyword=keyword)
+                    yield self._error(f"$.{keyword}.{name}", message)
                 elif name in names or "." in name:
                     yield self._error(
                         f"$.{keyword}.{name}",
-                        f"имя «{name}» занято или содержит точку",
-                        f'the name "{name}" is taken or holds a point',
+                        _('the name "{name}" is taken or holds a point').format(name=name),
                     )
                 names.add(name)
 
@@ -372,8 +351,9 @@ class _Validator:
             for index, entry in enumerate(entries):
                 if (other := owners.setdefault(str(entry), meaning)) != meaning:
                     where = f"$.errors.means.{meaning}[{index}]"
-                    ru, en = f"«{entry}» уже значит {other}", f'"{entry}" means {other} already'
-                    yield self._error(where, ru, en)
+                    yield self._error(
+                        where, _('"{entry}" means {other} already').format(entry=entry, other=other)
+                    )
 
 
 def _is_time_zone(name: str) -> bool:

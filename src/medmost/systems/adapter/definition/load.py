@@ -12,6 +12,8 @@ from medmost.files.yaml_source import SYSTEM_FILE, YamlSource
 from medmost.systems.adapter.custom_class import find_class
 from medmost.systems.adapter.definition.check import errors_in
 from medmost.systems.adapter.definition.language import ClassFile, SystemFile
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 SHIPPED = Path(__file__).parents[2]
 """The directory of the built-in definitions."""
@@ -35,9 +37,14 @@ def _extend(located: YamlSource) -> None:
     name = located.plain["extends"]
     if name not in shipped_names():
         allowed = ", ".join(shipped_names())
-        ru = f"extends: нет встроенной системы «{name}», допустимо: {allowed}"
-        en = f'extends: there is no built-in system "{name}", allowed: {allowed}'
-        raise located.wrong(located.codes.rule, located.line("$.extends"), "", ru, en)
+        raise located.wrong(
+            located.codes.rule,
+            located.line("$.extends"),
+            "",
+            _('extends: there is no built-in system "{name}", allowed: {allowed}').format(
+                name=name, allowed=allowed
+            ),
+        )
     base = YamlSource(SHIPPED / f"{name}.yaml", SYSTEM_FILE)
     if "extends" in base.plain:
         _extend(base)
@@ -60,7 +67,7 @@ def _of_class(located: YamlSource) -> SystemFile:
         find_class(described.python)
     except Fatal as error:
         line = located.line("$.python")
-        raise located.wrong(error.code, line, "", error.ru, error.en) from None
+        raise located.wrong(error.code, line, "", Message.of(error)) from None
     return described
 
 
@@ -88,6 +95,7 @@ def find_system(name: str, folder: Path | None) -> SystemFile:
     available = ", ".join(sorted({*shipped_names(), *custom_names}))
     raise Fatal(
         "MM-SYSTEM-UNKNOWN",
-        f"systems.toml: нет системы «{name}», допустимо: {available}",
-        f'systems.toml: there is no system "{name}", allowed: {available}',
+        _('systems.toml: there is no system "{name}", allowed: {available}').format(
+            name=name, available=available
+        ),
     )

@@ -22,6 +22,7 @@ from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.contract import Cursor, Page
 from medmost.systems.error_mapping import invalid_response_error, is_rejection
+from medmost.translation import gettext as _
 
 FAILURES = 5
 """The number of consecutive failures on one page after which its token is considered invalid."""
@@ -108,7 +109,7 @@ class PagesByToken:
     def _is_past(self, page: ListPage, started: datetime) -> bool:
         """Return whether the page extends past the cycle's start time. Always False for an unsorted list."""
         in_order = self._lists.words.order == "changed"
-        return in_order and any(stamp > started for stamp, *_ in self._lists.timed(page.rows[-1:]))
+        return in_order and any(stamp > started for stamp, *__ in self._lists.timed(page.rows[-1:]))
 
     def _always_fails(self, kind: str, token: str, error: MedmostError) -> bool:
         """Count a failure on one page and return whether the limit is reached. Outages are not counted."""
@@ -167,9 +168,7 @@ class PagesByToken:
     def _no_new_token(self) -> Transient:
         """Return the error for a repeated page token, which would cause an infinite loop."""
         side = self._lists.side
-        return invalid_response_error(
-            side, "the page token is not a new one", "неверный указатель следующей страницы"
-        )
+        return invalid_response_error(side, _("the page token is not a new one"))
 
     def _start(self, cursor: Cursor | None) -> tuple[datetime | None, str | None, datetime | None]:
         """Return the cycle's lower bound, token and start time.

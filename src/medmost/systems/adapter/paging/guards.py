@@ -6,6 +6,7 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.limits import MAX_EMPTY_PAGES
 from medmost.domain.record import Side
 from medmost.systems.error_mapping import RESPONSE_TOO_LARGE, invalid_response_error
+from medmost.translation import gettext as _
 
 
 def halved(size: int, error: MedmostError) -> int | None:
@@ -25,6 +26,7 @@ class EmptyPages:
         if self._count > MAX_EMPTY_PAGES:
             raise invalid_response_error(
                 self._side,
-                f"the list returned more than {MAX_EMPTY_PAGES} empty pages in a row",
-                f"список вернул больше {MAX_EMPTY_PAGES} пустых страниц подряд",
+                _("the list returned more than {max_empty_pages} empty pages in a row").format(
+                    max_empty_pages=MAX_EMPTY_PAGES
+                ),
             )

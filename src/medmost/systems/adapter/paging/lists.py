@@ -25,6 +25,7 @@ from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Cursor, KnownRecords, Page
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.settings import SystemSettings
+from medmost.translation import gettext as _
 
 TimedRow = tuple[datetime, str, int, Observation | None]
 """A row with a known modification time."""
@@ -127,16 +128,16 @@ class Lists:
         """Return the rows of a page, fully decoding only the records whose version is not yet stored."""
         form = self._head_form
         rows: list[Row] = [
-            (form.moment(changed), ref, version, None) for changed, ref, version, _ in map(form.head, heads)
+            (form.moment(changed), ref, version, None) for changed, ref, version, __ in map(form.head, heads)
         ]
         versions = ListedVersions()
-        for (stamp, ref, version, _), head in zip(rows, heads, strict=True):
+        for (stamp, ref, version, __), head in zip(rows, heads, strict=True):
             if not form.is_deleted(head):
                 versions.add(ref, version, epoch_ms(stamp))
         stored = await known(kind, versions)
         new = [
             index
-            for index, (_, ref, version, _) in enumerate(rows)
+            for index, (__, ref, version, __) in enumerate(rows)
             if ref not in stored or version != versions[ref]
         ]
         observations = await self._observations(kind, [decoded(records[index]) for index in new], until)
@@ -156,9 +157,7 @@ class Lists:
                 return form.gone(kind, ref, row)
             observation = None if ref is None else await self._read(kind, ref, until)
             if observation is None:
-                raise invalid_response_error(
-                    self.side, "a listed record is not there", "записи из списка нет"
-                )
+                raise invalid_response_error(self.side, _("a listed record is not there"))
             return msgspec.structs.replace(observation, stamp=form.stamp(row) or observation.stamp)
 
         return list(await asyncio.gather(*map(read, rows)))
@@ -195,9 +194,7 @@ class Lists:
         return timed
 
     def _missing_time_error(self) -> Exception:
-        return invalid_response_error(
-            self.side, "a page or an item has no time", "у страницы или записи нет времени"
-        )
+        return invalid_response_error(self.side, _("a page or an item has no time"))
 
     def _server_time(self, body: Doc, date: str | None) -> datetime:
         """Return the server time. An empty response is allowed to omit it."""

@@ -25,6 +25,7 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.systems.adapter.paging.guards import halved
 from medmost.systems.error_mapping import invalid_response_error, is_rejection
+from medmost.translation import gettext as _
 
 MOST_RESTARTS = 100
 """The maximum number of restarts in one scan. More restarts mean that the list never stabilizes."""
@@ -94,19 +95,19 @@ async def walk(
         if not in_place:
             restarts += 1
             if restarts > MOST_RESTARTS:
-                raise invalid_response_error(
-                    side, "the list does not hold still", "список не удаётся прочитать целиком"
-                )
+                raise invalid_response_error(side, _("the list does not hold still"))
             position = msgspec.structs.replace(position, page=0, row=None)
             continue
         _check(listing, position, side)
         started = position.started or listing.time
-        fresh = [record for _, ref, version, record in listing.rows if (ref, version) not in already_yielded]
+        fresh = [record for __, ref, version, record in listing.rows if (ref, version) not in already_yielded]
         after = _after(listing, position, started, chase=chase)
         yield fresh, after, listing.total if position.border is None else None
         if after.done:
             return
-        already_yielded = {(ref, version) for stamp, ref, version, _ in listing.rows if stamp == after.border}
+        already_yielded = {
+            (ref, version) for stamp, ref, version, __ in listing.rows if stamp == after.border
+        }
         position, pages_read = after, pages_read + 1
         if pages_read % PAGES_BEFORE_GROWTH == 0:
             size = min(2 * size, full_size)
@@ -135,13 +136,9 @@ def _after(listing: Listing, position: Position, started: datetime, *, chase: bo
 def _check(listing: Listing, position: Position, side: Side) -> None:
     stamps = [row[0] for row in listing.rows]
     if stamps != sorted(stamps) or (stamps and position.border is not None and stamps[0] < position.border):
-        raise invalid_response_error(side, "the list is not in order", "записи списка идут не по порядку")
+        raise invalid_response_error(side, _("the list is not in order"))
     if not stamps and not listing.ends:
-        raise invalid_response_error(
-            side, "an empty page says that more follows", "пустая страница обещает продолжение"
-        )
+        raise invalid_response_error(side, _("an empty page says that more follows"))
     rows_read = position.page * listing.size + len(stamps)
     if listing.total is not None and len(stamps) < listing.size and listing.total > rows_read:
-        raise invalid_response_error(
-            side, "the page is shorter than its total says", "страница короче заявленного"
-        )
+        raise invalid_response_error(side, _("the page is shorter than its total says"))

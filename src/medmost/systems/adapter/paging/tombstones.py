@@ -15,6 +15,7 @@ from medmost.systems.adapter.record import LAST_VERSION, RecordForm
 from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.error_mapping import invalid_response_error
+from medmost.translation import gettext as _
 
 _TAG = re.compile(r'(?:W/)?"(.*)"')
 
@@ -82,9 +83,7 @@ class Tombstones:
             if path is None:
                 return list(newest.values())
             if path in paths:
-                raise invalid_response_error(
-                    requests.side, "the next page was read already", "следующая страница уже прочитана"
-                )
+                raise invalid_response_error(requests.side, _("the next page was read already"))
             paths.add(path)
             empty_pages.count(len(rows))
 
@@ -100,7 +99,5 @@ class Tombstones:
             tag = _TAG.fullmatch(value) if isinstance(value, str) else None
             version = self._form.version(tag[1] if tag is not None else value)
         if version is None:
-            raise invalid_response_error(
-                self._requests.side, "a delete has no version", "у удаления нет версии"
-            )
+            raise invalid_response_error(self._requests.side, _("a delete has no version"))
         return Observation(side=self._requests.side, kind=kind, ref=ref, version=version, doc=None)

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
+from medmost.translation import Message
 from medmost.features.notifications.state import Event
 from medmost.features.notifications.texts import render_notification
 from medmost.features.status.presenters import build_overview
 from medmost.i18n.names import kind_name
 
-TITLES = {"prescription": ("Рецепт", "Prescription"), "policy": ("Полис", "Policy")}
+TITLES = {"prescription": Message("Рецепт", "Prescription"), "policy": Message("Полис", "Policy")}
 
 
 def test_custom_kind_uses_its_title() -> None:

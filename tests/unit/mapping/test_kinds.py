@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from medmost.translation import Message
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.record import Side
 
@@ -50,7 +51,7 @@ def test_text_comparison_is_exact() -> None:
 
 
 def test_field_paths_resolve_to_titles() -> None:
-    titles = {"history": ("История", "History"), "history.at": ("Время", "Time")}
+    titles = {"history": Message("История", "History"), "history.at": Message("Время", "Time")}
     kind = msgspec.structs.replace(VISIT, titles=titles)
     assert [kind.title_of(path, "en") for path in ("history", "history[0].at", "room")] == [
         "History", "History: Time", "room",

@@ -249,8 +249,8 @@ def test_server_without_environment_header_is_simulator_only_on_localhost(
     ("ignored", "told"),
     [
         (None, None),
-        ("condition", "a change onto an old version is refused"),
-        ("once", "made again it is the same record"),
+        ("condition", "an update of an outdated version is rejected"),
+        ("once", "a repeated create returns the same record"),
         ("search", "a search for a fictional key finds nothing"),
         ("since", "the list of changes can be read"),
         ("pages", "the pages of a list follow one another"),

@@ -209,7 +209,7 @@ def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[
                 f"«{cell.strip()}»" for cell, other in zip(head.cells, names, strict=True) if other == name
             )
             raise TableError(
-                _("the column {name} is there twice: {duplicates}").format(name=name, duplicates=duplicates),
+                _("the column {name} appears twice: {duplicates}").format(name=name, duplicates=duplicates),
                 head.number,
             )
     unknown = [

@@ -18,7 +18,7 @@ class TableError(Exception):
 
 
 def no_table() -> TableError:
-    return TableError(_("this is no table: save it as .xlsx or CSV"))
+    return TableError(_("this file is not a table: save it as .xlsx or CSV"))
 
 
 def too_many_rows() -> TableError:

@@ -99,7 +99,7 @@ def _with_code(field: Rule, amendment: Amendment) -> Rule:
     )
     if current_code is not None and current_code != target_code:
         raise _amendment_error(
-            _('"{amendment}" means something else already').format(amendment=amendment.value)
+            _('"{amendment}" already has a different meaning').format(amendment=amendment.value)
         )
     if current_code is not None and amendment.value in map(
         str, field.codes[current_code].wire(amendment.side)
@@ -130,7 +130,7 @@ def _with_another_value(field: Rule, amendment: Amendment, code: str) -> Rule:
 
 def _with_new_code(field: Rule, amendment: Amendment) -> Rule:
     if not amendment.means.strip():
-        raise _amendment_error(_('it is not said what "{amendment}" means').format(amendment=amendment.value))
+        raise _amendment_error(_('specify what "{amendment}" means').format(amendment=amendment.value))
     wire: Any = {
         amendment.side.value: _wire_value(field, amendment.side, amendment.value),
         amendment.side.other.value: _wire_value(field, amendment.side.other, amendment.means),
@@ -160,7 +160,7 @@ def _code_name(value: str, field: RowField) -> str:
 def _order_with(field: FieldRule, code: str, before: str | None) -> dict[str, tuple[str, ...]]:
     """Return the state order with `code` inserted between `before` and the states that follow it."""
     if before is None:
-        raise _amendment_error(_("it is not said what the new state follows"))
+        raise _amendment_error(_("specify which state the new state follows"))
     onward = field.order.get(before, ())
     order = {
         state: (*later, code) if state == before or before in later else later

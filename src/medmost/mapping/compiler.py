@@ -163,7 +163,7 @@ def _input_hint(lens: Lens, error: BadValue) -> Message:
         return _("choose one of the values: {allowed}").format(allowed=error.allowed)
     if error.args[0] == "range" and lens.canon in ("date", "time", "moment", "instant"):
         return _("there is no such day or time")
-    return _("the value does not fit, wanted: {lens}").format(lens=lens.description)
+    return _("invalid value; expected: {lens}").format(lens=lens.description)
 
 
 def _titles(rule: KindRule) -> dict[str, Message]:

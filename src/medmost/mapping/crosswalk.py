@@ -86,7 +86,7 @@ def read_crosswalk(path: Path) -> Crosswalk:
     for line in table.lines:
         code, rule = _row(path, table, line, taken, numbers)
         if code in codes:
-            raise _table_error(path, line.number, _('the code "{code}" is there twice').format(code=code))
+            raise _table_error(path, line.number, _('the code "{code}" appears twice').format(code=code))
         codes[code] = rule
         titles[code] = " ".join(table.cell(line, "title").split())
     return Crosswalk(path.stem, path, codes, titles, tuple(sheet.name for sheet in table.other_sheets))

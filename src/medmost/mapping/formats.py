@@ -338,7 +338,7 @@ LENSES: dict[str, Lens] = {
         unchanged,
         _("OGRN, 13 or 15 digits"),
     ),
-    "kpp": _lens("kpp", _normal(normalize.kpp, "NNNNPPXXX"), unchanged, _("KPP, 9 signs")),
+    "kpp": _lens("kpp", _normal(normalize.kpp, "NNNNPPXXX"), unchanged, _("KPP, 9 characters")),
     "date ISO": _lens("date", dates.read_date_iso, unchanged, _("YYYY-MM-DD")),
     "date DD.MM.YYYY": _lens("date", dates.read_date_ru, dates.write_date_ru, _("DD.MM.YYYY")),
     **{
@@ -386,7 +386,7 @@ LENSES: dict[str, Lens] = {
         "moment",
         dates.read_moment_ru,
         dates.write_moment_ru,
-        _("DD.MM.YYYY, perhaps HH:MM (Moscow)"),
+        _("DD.MM.YYYY, optionally HH:MM (Moscow)"),
     ),
     "instant ISO": _lens(
         "instant",

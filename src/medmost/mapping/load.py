@@ -106,7 +106,9 @@ def _load_builtin(path: Path) -> tuple[KindMapping, YamlSource]:
 def _duplicate_file_error(path: Path) -> Fatal:
     return Fatal(
         "MM-MAP-RULE",
-        _("{path}, line 1: another file of the folder describes this data type; keep one").format(path=path),
+        _("{path}, line 1: another file in the directory defines this data type; keep only one").format(
+            path=path
+        ),
     )
 
 

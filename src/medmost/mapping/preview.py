@@ -138,7 +138,7 @@ def _step(
     if target is None:
         step.note_ru, step.note_en = _("the other system has no such field")
     elif not target.writes:
-        step.note_ru, step.note_en = _("the other system only shows it")
+        step.note_ru, step.note_en = _("it is read-only in the other system")
     else:
         step.other_at, step.other_wire, step.back = target.at, wire_at(other, target.at), back.get(rule.name)
     return step
@@ -240,9 +240,9 @@ def trial_answer(trial: RecordTrial) -> Tried:
 # Warnings about valid but suspicious values
 _WARNINGS = {
     "length": _("no ENP: not 16 digits"),
-    "check_digit": _("the check digit does not agree"),
-    "birth_date": _("the ENP holds another birth date"),
-    "sex": _("the ENP holds another sex"),
+    "check_digit": _("the check digit is wrong"),
+    "birth_date": _("the ENP encodes a different birth date"),
+    "sex": _("the ENP encodes a different sex"),
 }
 
 

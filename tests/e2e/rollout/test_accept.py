@@ -94,7 +94,9 @@ async def test_conforming_systems_pass_without_leftovers(tmp_path: Path) -> None
 def test_every_requirement_is_described_in_both_languages() -> None:
     descriptions = [(item.text, item.method, item.expected) for item in registry(dict(load_mappings()))]
     assert all(part.ru and part.en and part.ru != part.en for parts in descriptions for part in parts)
-    assert len({method.ru for _, method, _ in descriptions}) > 12  # the methods are specific, not one generic phrase
+    assert (
+        len({method.ru for _, method, _ in descriptions}) > 12
+    )  # the methods are specific, not one generic phrase
 
 
 async def check_read_only_mode(systems: Systems) -> None:

@@ -150,11 +150,11 @@ def test_a_sign_that_an_export_leaves_costs_nothing(tmp_path: Path, sign: str) -
     ("body", "said"),
     [
         (b"", "empty"),
-        (b"%PDF-1.7\n\x00\x01\x02\xff", "no table"),
+        (b"%PDF-1.7\n\x00\x01\x02\xff", "not a table"),
         (b"PK\x03\x04 is no workbook", "workbook"),
-        (b"\xff\xfe\x00", "no table"),
+        (b"\xff\xfe\x00", "not a table"),
         (text(head=["oid", "policy_number", "x", "y"]).encode(), "line 1: no column consent"),
-        (text(head=["oid", "policy_number", "consent", "полис"]).encode(), "policy_number is there twice"),
+        (text(head=["oid", "policy_number", "consent", "полис"]).encode(), "policy_number appears twice"),
     ],
 )
 def test_what_is_no_list_of_consents_is_refused_with_its_cause(

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from medmost.translation import Message
 from medmost.features.notifications.state import Event
 from medmost.features.notifications.texts import render_notification
 from medmost.features.status.presenters import build_overview
 from medmost.i18n.names import kind_name
+from medmost.translation import Message
 
 TITLES = {"prescription": Message("Рецепт", "Prescription"), "policy": Message("Полис", "Policy")}
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from medmost.translation import Message
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.record import Side
+from medmost.translation import Message
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 VISIT = Kind(

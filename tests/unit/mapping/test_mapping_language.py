@@ -37,7 +37,7 @@ WRONG = [
     ("at: endTime,", "at: receptionType,", "MM-MAP-RULE", "reception_type", "belongs to ends_at"),
     ("at: endTime,", "at: end..time,", "MM-MAP-RULE", "ends_at", "not a path"),
     ("at: endTime,", "at: 'rows[a=b]',", "MM-MAP-RULE", "ends_at", "not a path"),
-    ("at: endTime,", "at: 'rows[a=b].a',", "MM-MAP-RULE", "ends_at", "which row it is"),
+    ("at: endTime,", "at: 'rows[a=b].a',", "MM-MAP-RULE", "ends_at", "identifies the row"),
     ("Занято, emias: BUSY", "Занято, emias: FREE", "MM-MAP-RULE", "status", 'both "free" and "busy"'),
     ("{at: Состояние}", "{at: Состояние, as: text}", "MM-MAP-RULE", "status", "no format"),
     (

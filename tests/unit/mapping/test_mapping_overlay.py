@@ -177,7 +177,7 @@ def test_two_files_for_one_kind_are_rejected(overlay: Path) -> None:
     for ending in ("yaml", "yml"):
         (overlay / f"policy.{ending}").write_text("extends: policy\n")
     (error,) = try_mappings(overlay)[1]
-    assert "policy.yaml, line 1: another file of the folder describes this data type" in error.en
+    assert "policy.yaml, line 1: another file in the directory defines this data type" in error.en
     (overlay / "policy.yaml").unlink()
     assert try_mappings(overlay)[1] == []
 

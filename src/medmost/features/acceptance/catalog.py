@@ -15,12 +15,12 @@ from medmost.translation import gettext as _
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 APPEARS = (
-    _("{kind}: a record entered at {side} appears at the other system"),
+    _("{kind}: a record entered in {side} appears in the other system"),
     _("enter, wait, compare every field"),
-    _("one record at each side, all fields equal"),
+    _("one record in each system, all fields equal"),
 )
 FOLLOWS = (
-    _("{kind}: a change at {side} crosses to the other system"),
+    _("{kind}: a change in {side} is transferred to the other system"),
     _("change fields, wait, compare each"),
     _("all fields equal, no further record"),
 )
@@ -73,7 +73,7 @@ AFTER = [
     Requirement(
         "4.1",
         _("Requests are read, and do not change when written"),
-        _("read a page of requests, into the common form and back"),
+        _("read a page of requests, convert it to the canonical form and back"),
         _("no field has changed"),
         requirements._requests,
     ),
@@ -88,14 +88,14 @@ AFTER = [
         "5.1",
         _("Repeated polling sends nothing and creates no duplicates"),
         _("poll both systems twice, count records by key"),
-        _("not a write, one record per key"),
+        _("no writes, one record per key"),
         requirements._nothing_twice,
     ),
     Requirement(
         "5.2",
-        _("A request repeated with its key makes no second record"),
+        _("A request repeated with the same key creates no duplicate"),
         _("send one create twice"),
-        _("both systems name the same record"),
+        _("both systems return the same record"),
         requirements._same_key,
     ),
     Requirement(
@@ -128,8 +128,8 @@ AFTER = [
     ),
     Requirement(
         "8.1",
-        _("After an outage all is delivered, once"),
-        _("cut EMIAS off, enter a visit at Gosuslugi, let EMIAS back"),
+        _("After an outage, everything is delivered exactly once"),
+        _("disconnect EMIAS, enter a visit in Gosuslugi, reconnect EMIAS"),
         _("one visit at EMIAS, all fields equal"),
         requirements._outage,
     ),

@@ -40,7 +40,7 @@ class TestRecordsOnly(SystemProxy):
         if not isinstance(result, Observation):
             raise Refused(
                 "MM-ACPT-LATER",
-                _("the system answered «later»"),
+                _("the system asked to retry later"),
                 said="accepted",
                 reason="",
             )
@@ -131,4 +131,4 @@ class TestRecordsOnly(SystemProxy):
 
     def _reach(self) -> None:
         if self.cut:
-            raise Transient(CUT, _("cut by the programme"), arrived=False)
+            raise Transient(CUT, _("disconnected by the test"), arrived=False)

@@ -191,7 +191,7 @@ def refuses(side: Side) -> CheckFunction:
         except Refused as refused:
             if refused.said and refused.reason.strip():
                 return []
-            return [_("{system}: refused without a code or words").format(system=side)]
+            return [_("{system}: rejected without a code or a message").format(system=side)]
         return [_("{system}: an incomplete record was accepted").format(system=side)]
 
     return act
@@ -209,7 +209,7 @@ async def _slot_taken(rig: Workbench) -> list[Message]:
         else rig.context.mappings["visit"].read(G, record.doc).fields
     )
     if fields.get("status") != "rejected" or not fields.get("cancel_reason"):
-        return [_("visit: a taken hour was not rejected with a reason")]
+        return [_("visit: a booking of a taken slot was not rejected with a reason")]
     return []
 
 
@@ -230,7 +230,7 @@ async def _no_consent(rig: Workbench) -> list[Message]:
     await rig.enter(E, "visit", entered)
     await rig.level("visit")
     if await rig.shown(G, "visit", entered):
-        return [_("visit: crossed to Gosuslugi without consent")]
+        return [_("visit: transferred to Gosuslugi without consent")]
     return []
 
 
@@ -270,4 +270,4 @@ async def carry_out(requirement: Requirement, rig: Workbench) -> list[Message]:
         rig.waited += time.monotonic() - started if isinstance(error, Transient) else 0.0
         return [Message(error.text("ru"), error.text("en"))]
     except (LookupError, ValueError):
-        return [_("a former requirement left no record")]
+        return [_("a previous test did not create its record")]

@@ -67,7 +67,7 @@ class SystemTrial:
         error = health.trouble
         reason = _why(error)
         self._note(
-            _("answers and tells its time"),
+            _("responds and reports its time"),
             health.reachable and not error,
             reason,
         )
@@ -99,11 +99,11 @@ class SystemTrial:
         write = Write(
             kind=self._kind, ref=None, doc=doc, base=None, expected=-1, key=f"try-{self._tag}", origin=origin
         )
-        created = await self._attempt(_("a record can be made"), lambda: system.write(write), _is_record)
+        created = await self._attempt(_("a record can be created"), lambda: system.write(write), _is_record)
         if not isinstance(created, Observation):
             return None
         repeated = await self._attempt(
-            _("made again it is the same record"),
+            _("a repeated create returns the same record"),
             lambda: system.write(write),
             lambda answer: isinstance(answer, Observation) and answer.ref == created.ref,
             promised=self._file is None or repeats_creates_safely(self._file),
@@ -115,7 +115,7 @@ class SystemTrial:
     async def _found(self, made: Observation) -> Observation:
         system, side = self._system, self._system.side
         await self._attempt(
-            _("nobody has a mark that was never given"),
+            _("a search for an unused marker finds nothing"),
             lambda: system.find(self._kind, origin=f"medmost-never-{self._tag}"),
             lambda rows: rows == [],
         )
@@ -125,7 +125,7 @@ class SystemTrial:
 
         if made.origin is not None:
             await self._attempt(
-                _("is found by our mark"),
+                _("is found by medmost's marker"),
                 lambda: system.find(self._kind, origin=made.origin),
                 is_the_record,
                 promised=self._file is None or self._file.find.origin is not None,
@@ -174,7 +174,7 @@ class SystemTrial:
         if not isinstance(changed, Observation) or changed.version <= made.version:
             return made
         await self._attempt(
-            _("a change onto an old version is refused"),
+            _("an update of an outdated version is rejected"),
             # The FHIR connector compares versions itself, which would hide a server that does not.
             lambda: (
                 system.update_unchecked(made)
@@ -201,7 +201,7 @@ class SystemTrial:
             return
         old = now.version - 1 if now.version > 0 else now.version + 1
         await self._attempt(
-            _("a delete onto an old version is refused"),
+            _("a delete of an outdated version is rejected"),
             lambda: system.delete(self._kind, made.ref, old, f"early-{self._tag}"),
             lambda answer: isinstance(answer, Stale),
         )
@@ -251,7 +251,7 @@ class SystemTrial:
                 pages += 1
                 for record in page.observations:
                     if record.stamp is not None and record.stamp < self._began - OLD:
-                        why = _("the list ignores since when it is asked")
+                        why = _("the list ignores the requested start time")
                         self._note(message, False, why)
                         return
                     listed |= record.ref == ref and record.version >= version and (record.gone or not gone)
@@ -364,7 +364,8 @@ def _why(answer: Any) -> Message:
         message = verbatim("{message}: {reason}").format(message=message, reason=answer.reason)
     if isinstance(answer, Refused) and answer.means == "unknown_parent":
         message = _(
-            "{reason}; a fictitious record names others that are not there, one of --kind policy names none"
+            "{reason}; the test record references records that do not exist. "
+            "Try --kind policy, which has no references"
         ).format(reason=message)
     return message
 

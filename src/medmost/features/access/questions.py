@@ -240,7 +240,7 @@ def read_answers(file: Path) -> dict[str, str]:
         cause = error.strerror if isinstance(error, OSError) else str(error)
         raise Fatal(
             "MM-ACC-ANSWER",
-            _("{file}: the answers cannot be read as TOML ({cause})").format(file=file.name, cause=cause),
+            _("{file} is not valid TOML ({cause})").format(file=file.name, cause=cause),
         ) from None
     return dict(_flatten(tree, ""))
 

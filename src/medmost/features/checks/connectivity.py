@@ -126,7 +126,7 @@ def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
             (unexpected_response if health.reachable else _("cannot be reached")),
         )
         return False
-    findings.say("REACHABLE", "ok", _("answers"))
+    findings.say("REACHABLE", "ok", _("responds"))
     return True
 
 
@@ -134,7 +134,7 @@ def _check_signer(findings: FindingsBuilder, health: Health, environment: str) -
     if health.signer is None:
         return
     if health.warning is None:
-        findings.say("SIGNER", "ok", _("signs by {signer}").format(signer=health.signer))
+        findings.say("SIGNER", "ok", _("requests are signed with {signer}").format(signer=health.signer))
         return
     severity: Severity = "warning" if environment == "stand" else "problem"
     en = health.warning_en or health.warning

@@ -53,7 +53,7 @@ async def _check_insurance_register(app: App) -> list[CheckFinding]:
         ]
     finally:
         await register.close()
-    return [_finding("MM-CHECK-FERZL", _("ФЕРЗЛ answers"))]
+    return [_finding("MM-CHECK-FERZL", _("ФЕРЗЛ responds"))]
 
 
 async def _check_status_events(app: App) -> list[CheckFinding]:
@@ -69,7 +69,7 @@ async def _check_status_events(app: App) -> list[CheckFinding]:
         ]
     finally:
         await events.close()
-    return [_finding("MM-CHECK-SMEV", _("СМЭВ 3 answers"))]
+    return [_finding("MM-CHECK-SMEV", _("СМЭВ 3 responds"))]
 
 
 async def _check_remd(app: App) -> list[CheckFinding]:

@@ -27,7 +27,7 @@ from medmost.translation import gettext as _
 
 TAKEN: Final = (
     "MM-LINK-TAKEN",
-    _("this policy or this account is linked already: end the former link first"),
+    _("this policy or this account is already linked: end the existing link first"),
 )
 
 NO_CONSENT: Final = (
@@ -107,10 +107,12 @@ def check_wish(wish: LinkRequest) -> None:
     policy, oid = wish.policy_number, wish.account
     if policy_number(policy) != policy:
         raise refused(
-            "MM-LINK-POLICY", _("a policy number has 16 digits, a temporary certificate 9"), "policy_number"
+            "MM-LINK-POLICY",
+            _("a policy number has 16 digits, and a temporary certificate has 9"),
+            "policy_number",
         )
     if not (oid.isascii() and oid.isdigit()):
-        raise refused("MM-LINK-ACCOUNT", _("the number of an ESIA account is digits"), "oid")
+        raise refused("MM-LINK-ACCOUNT", _("an ESIA account number must contain only digits"), "oid")
     if not is_consent(wish.consent):
         raise refused(*NO_CONSENT, "consent")
 

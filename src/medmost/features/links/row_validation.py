@@ -65,8 +65,8 @@ def _policy_number(text: str) -> str:
         raise refused(
             "MM-LINK-POLICY",
             _(
-                "a spreadsheet has rounded the policy number, it has 16 digits: "
-                "make the column text and enter them again"
+                "a spreadsheet has rounded the policy number: format the column as text and enter all 16 "
+                "digits again"
             ),
             "policy_number",
         )
@@ -85,7 +85,7 @@ def _birth_date(text: str, today: date) -> str | None:
         raise refused(
             "MM-LINK-BORN", message.format(years=join(_(" or "), map(verbatim, years))), "birth_date"
         )
-    message = _("a birth date is written DD.MM.YYYY")
+    message = _("a birth date must have the format DD.MM.YYYY")
     raise refused("MM-LINK-BORN", message, "birth_date")
 
 
@@ -127,13 +127,13 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
         message = _("not checked, not linked: {error}").format(error=error)
         return Refused(error.code, message, means="wait")
     if policy is None:
-        message = _("EMIAS knows no policy with this number").map(apply_system_titles)
+        message = _("EMIAS has no policy with this number").map(apply_system_titles)
         if parse.is_rounded(row.wish.policy_number):
             message = _("{reason}: a spreadsheet may have rounded its last digits").format(reason=message)
         return refused("MM-LINK-PERSON", message, "policy_number")
     if row.birth_date is None and policy.get("policy_number") != row.wish.policy_number:
         # Either the policy has a new number, or the system ignored the search parameters.
-        message = _("EMIAS shows a policy with another number for it: enter the birth date, too").map(
+        message = _("EMIAS returned a policy with a different number: enter the birth date as well").map(
             apply_system_titles
         )
         return refused("MM-LINK-PERSON", message, "birth_date")

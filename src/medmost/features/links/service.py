@@ -59,7 +59,7 @@ def _link_filter(tx: Transaction, app: App, request: ListLinks) -> links.LinkFil
         allowed = ", ".join(STATES)
         raise Fatal(
             "MM-LINK-STATE",
-            _("no state {state}; there are {allowed}").format(state=request.state, allowed=allowed),
+            _("unknown state {state}; allowed: {allowed}").format(state=request.state, allowed=allowed),
         )
     person: dict[str, frozenset[bytes]] = {}
     if request.patient is not None:
@@ -98,8 +98,8 @@ async def find_links(app: App, request: FindLinks) -> list[Link]:
         raise Fatal(
             "MM-CLI-SEARCH",
             _(
-                "links are found by the number of a policy (16 digits, 9 of a temporary certificate), a "
-                "SNILS or the number of an ЕСИА account"
+                "search for a link by policy number (16 digits, or 9 for a temporary certificate), SNILS or "
+                "ЕСИА account number"
             ),
         )
 
@@ -128,7 +128,7 @@ async def follow_link(app: App, request: FollowLink) -> Followed:
     if not await app.database.write(
         lambda tx: record_holder_decision(tx, app.context, pair, same=same, actor=request.actor)
     ):
-        raise Fatal("MM-CLI-NOTHELD", _("nobody is asked about pair {pair}").format(pair=pair))
+        raise Fatal("MM-CLI-NOTHELD", _("there is no pending question about pair {pair}").format(pair=pair))
     if same and not app.engine.running:
         await app.engine.poll_once([])  # read the backlog for the new number
         await app.engine.run_until_idle()

@@ -113,9 +113,7 @@ async def accept_changes(app: App, kinds: list[str], request: ApplyMappings) -> 
         changes = amendments(tx)
         proposed = [change for change in changes if change.kind in kinds and not change.holds]
         if not request.alone and any(change.by == request.actor for change in proposed):
-            raise Fatal(
-                "MM-MAP-SAME", _("you have proposed this change yourself: another person has to agree")
-            )
+            raise Fatal("MM-MAP-SAME", _("you proposed this change, so another user must approve it"))
         approved = [structs.replace(change, approved_by=request.actor) for change in proposed]
         store_amendments(tx, [*(change for change in changes if change not in proposed), *approved])
         return approved

@@ -97,7 +97,7 @@ def _kinds_of(folder: Path) -> Path:
         Fatal: `folder` is not a directory.
     """
     if not folder.is_dir():
-        raise Fatal("MM-CLI-FILE", _("{directory}: there is no such folder").format(directory=folder))
+        raise Fatal("MM-CLI-FILE", _("{directory}: no such directory").format(directory=folder))
     return folder / "kinds" if (folder / "kinds").is_dir() else folder
 
 

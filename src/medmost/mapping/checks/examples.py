@@ -60,7 +60,7 @@ def _rules(field: FieldRule, where: str) -> Iterator[tuple[str, RowField]]:
 
 # Field examples
 _OTHER_FORMAT = _(
-    "; where the system writes otherwise than the shipped data type, give the field its own examples, or "
+    "; if the system's format differs from the built-in data type, give the field its own examples, or "
     "`examples: []`"
 )
 
@@ -316,7 +316,7 @@ def _round_trip(
 ) -> Iterator[Fatal]:
     """Check that rewriting the sample does not change it, and that a new document has the same values."""
     if mapping.write(side, fields, doc) != doc:
-        yield errors.wrong(f"$.sample.{side}", "", _("the sample is changed by being written"))
+        yield errors.wrong(f"$.sample.{side}", "", _("writing the sample changes it"))
     new = mapping.write(side, fields, None)
     for index, field in enumerate(errors.rule.fields):
         place = field.place(side)
@@ -325,7 +325,7 @@ def _round_trip(
         at = f"$.fields[{index}]"
         if field.style is Style.GROW:
             if not history.in_sync(mapping.read(side, new).fields[field.name], fields[field.name]):
-                yield errors.wrong(at, field.name, _("the history is not written whole"))
+                yield errors.wrong(at, field.name, _("the history is not written completely"))
             continue
         keys = path_writer.keys_of(paths.parse(place.at) or ())
         written, expected = path_writer.value_at(new, keys), path_writer.value_at(doc, keys)

@@ -40,7 +40,7 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
         yield errors.wrong(where, field.name, _("a field name: latin letters, digits, _"))
     sides = [side for side in BOTH if field.place(side) is not None]
     if not sides:
-        yield errors.wrong(where, field.name, _("no system shows the field"), BOTH)
+        yield errors.wrong(where, field.name, _("the field is not mapped in either system"), BOTH)
     yield from _check_semantics(errors, field, where)
     if isinstance(field, FieldRule) and field.rows:
         return
@@ -55,16 +55,20 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
         yield errors.wrong(
             where,
             field.name,
-            _("the sides' formats are of different sorts: {types}").format(
+            _("the systems' formats have different value types: {types}").format(
                 types=join(_(" and "), map(verbatim, sorted(canons)))
             ),
         )
     if field.words and not canons <= _NUMBERS:
-        yield errors.wrong(f"{where}.words", field.name, _("words goes with a format of numbers"))
+        yield errors.wrong(f"{where}.words", field.name, _("words requires a numeric format"))
     if field.empty is not None and field.codes:
-        yield errors.wrong(f"{where}.empty", field.name, _("empty does not go with a dictionary (codes)"))
+        yield errors.wrong(
+            f"{where}.empty", field.name, _("empty cannot be combined with a dictionary (codes)")
+        )
     if field.nsi is not None and not canons <= set(_CODED):
-        yield errors.wrong(f"{where}.nsi", field.name, _("only codes are of a НСИ dictionary"))
+        yield errors.wrong(
+            f"{where}.nsi", field.name, _("only a field with codes can refer to an НСИ dictionary")
+        )
 
 
 def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:
@@ -75,7 +79,7 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
             yield errors.wrong(
                 f"{where}.fhir",
                 field.name,
-                _('"{fhir}" is no element of the data type\'s resources').format(fhir=field.fhir),
+                _('"{fhir}" is not an element of the data type\'s resources').format(fhir=field.fhir),
                 [f"{resource}.…" for resource in errors.rule.resources],
             )
     forms = {place.form for side in BOTH if (place := field.place(side)) is not None}
@@ -87,11 +91,11 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
         yield errors.wrong(
             f"{where}.data",
             field.name,
-            _("{fhir} tells of the patient: its class of data is not none").format(fhir=field.fhir),
+            _("{fhir} describes the patient, so its data class cannot be none").format(fhir=field.fhir),
             [data_class for data_class in DataClass if data_class is not DataClass.NONE],
         )
     if field.nsi is not None and normalize.oid(field.nsi) != field.nsi:
-        yield errors.wrong(f"{where}.nsi", field.name, _('"{nsi}" is no OID').format(nsi=field.nsi))
+        yield errors.wrong(f"{where}.nsi", field.name, _('"{nsi}" is not an OID').format(nsi=field.nsi))
 
 
 def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:
@@ -105,7 +109,7 @@ def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) 
         failures = list(_check_format(errors, field, copy.form, at, writes=True))
         yield from failures
         if not failures and place.form in LENSES and LENSES[copy.form].canon != LENSES[place.form].canon:
-            yield errors.wrong(at, field.name, _("the copy's format is of another sort"))
+            yield errors.wrong(at, field.name, _("the copy's format has a different value type"))
 
 
 def _check_format(
@@ -115,7 +119,7 @@ def _check_format(
         if form is not None:
             yield errors.wrong(where, field.name, _("a field with a dictionary has no format"))
     elif form is None:
-        yield errors.wrong(where, field.name, _("no format is named (as)"), LENSES)
+        yield errors.wrong(where, field.name, _("no format is specified (as)"), LENSES)
     elif form not in LENSES:
         yield errors.unknown(where, field.name, pgettext("fields", "format"), form, LENSES)
     elif not LENSES[form].writes and writes:
@@ -149,7 +153,8 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
                         at,
                         field.name,
                         _(
-                            '"{wire}" ({system}) is the word of the code "{text}", but stands at "{code}"'
+                            '"{wire}" ({system}) is the value of the code "{text}", but is listed under '
+                            '"{code}"'
                         ).format(wire=wire, system=side, text=text.lower(), code=code),
                     )
                 else:
@@ -171,7 +176,7 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         yield errors.wrong(
             f"{where}.owner",
             field.name,
-            _("{source} rules the field (source): there is nothing for an owner to decide").format(
+            _("{source} is the source of the field (source), so an owner has no effect").format(
                 source=source
             ),
         )
@@ -180,17 +185,17 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         yield errors.wrong(
             errors.blamed(f"{where}.owner", f"{where}.{sides[0].other}"),
             field.name,
-            _(
-                "only {system} shows the field: there is nothing for an owner to decide, take owner out"
-            ).format(system=sides[0]),
+            _("only {system} has the field, so an owner has no effect: remove owner").format(system=sides[0]),
         )
     if field.source is not None and errors.rule.source is not None:
-        yield errors.wrong(f"{where}.source", field.name, _("one system rules the whole data type already"))
+        yield errors.wrong(
+            f"{where}.source", field.name, _("one system is already the source of the whole data type")
+        )
     if source is not None and field.place(source) is None:
         yield errors.wrong(
             where,
             field.name,
-            _("the field is taken from {source}, which does not show it").format(source=source),
+            _("the field is taken from {source}, which does not have it").format(source=source),
         )
 
 
@@ -198,7 +203,7 @@ def _check_list(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fa
     rows = [row.name for row in field.rows]
     if not rows:
         if field.row_key:
-            yield errors.wrong(f"{where}.row_key", field.name, _("row_key goes with rows"))
+            yield errors.wrong(f"{where}.row_key", field.name, _("row_key requires rows"))
         return
     if field.codes:
         yield errors.wrong(f"{where}.codes", field.name, _("a list has no dictionary"))
@@ -213,7 +218,7 @@ def _check_list(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fa
         yield errors.wrong(
             where,
             field.name,
-            _("which fields tell a row (row_key)? Without it the rows' own fields would be lost"),
+            _("specify the fields that identify a row (row_key), or the rows' unmapped fields will be lost"),
             rows,
         )
     for name in field.row_key:
@@ -223,7 +228,7 @@ def _check_list(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fa
         yield errors.wrong(
             f"{where}.row_key",
             field.name,
-            _("a row is known by one required field at least"),
+            _("a row must have at least one required field"),
             [row.name for row in field.rows if row.required],
         )
     for index, row in enumerate(field.rows):
@@ -270,7 +275,7 @@ def style(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
             yield errors.wrong(
                 f"{where}.{keyword}",
                 field.name,
-                _("{keyword} goes with style: {name}").format(keyword=keyword, name=name),
+                _("{keyword} requires style: {name}").format(keyword=keyword, name=name),
             )
     if forward:
         yield from _check_order(errors, field, where)
@@ -278,7 +283,7 @@ def style(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
         missing = list(errors.known(field.leader, f"{where}.leader", field.name))
         yield from missing
         if not missing and errors.field(field.leader).style is not Style.FORWARD:
-            yield errors.wrong(f"{where}.leader", field.name, _("a leader is a field of style: forward"))
+            yield errors.wrong(f"{where}.leader", field.name, _("the leading field must have style: forward"))
 
 
 def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:

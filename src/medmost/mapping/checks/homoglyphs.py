@@ -19,9 +19,7 @@ def doubtful(errors: RuleErrors, text: str, where: str, field: str) -> Iterator[
         yield errors.wrong(
             where,
             field,
-            _('"{text}" holds needless or unusual spaces, or letters of two signs (not NFC)').format(
-                text=text
-            ),
+            _('"{text}" contains extra or unusual spaces, or decomposed letters (not NFC)').format(text=text),
         )
     for word in _WORD.findall(text):
         latin = "".join(char for char in word if char.isascii())

@@ -69,7 +69,7 @@ def check_kind_settings(errors: RuleErrors, kinds: Sequence[str]) -> Iterator[Fa
         if kind not in kinds:
             yield errors.unknown(f"$.parents.{name}", name, _("data type"), kind, kinds)
     if rule.expires is not None and _canon(errors, rule.expires) not in TIME_CANONS:
-        yield errors.wrong("$.expires", rule.expires, _("this field is no time"))
+        yield errors.wrong("$.expires", rule.expires, _("this field is not a time"))
     if rule.source is not None and rule.source in rule.creates:
         yield errors.wrong(
             errors.blamed("$.creates", "$.source"),
@@ -101,9 +101,9 @@ def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
     for index, name in enumerate(rule.key):
         field, where = errors.field(name), f"$.key[{index}]"
         if any(field.place(side) is None for side in BOTH):
-            yield errors.wrong(where, name, _("a key field must be at both systems"))
+            yield errors.wrong(where, name, _("a key field must exist in both systems"))
         elif field.rows:
-            yield errors.wrong(where, name, _("this field can be no key"))
+            yield errors.wrong(where, name, _("this field cannot be a key"))
         elif not field.required:
             yield errors.wrong(
                 errors.blamed(where, errors.place_of(name, "required")),
@@ -127,7 +127,7 @@ def _check_patient(errors: RuleErrors) -> Iterator[Fatal]:
         yield errors.wrong(
             errors.blamed(errors.place_of(health[0], "data"), "$.personal"),
             health[0],
-            _("data about health crosses only for linked policies: personal: true is needed"),
+            _("health data is transferred only for linked policies: set personal: true"),
         )
     if rule.patient is not None and (
         _canon(errors, rule.patient) != PATIENT_CANON or not errors.field(rule.patient).required
@@ -159,13 +159,17 @@ def _check_rejections(errors: RuleErrors) -> Iterator[Fatal]:
                 yield errors.wrong(where, name, _("a refusal does not change a record's key"))
             elif value is None:
                 if _canon(errors, name) != "text":
-                    yield errors.wrong(where, name, _("a refusal's words go into a text only"))
+                    yield errors.wrong(
+                        where, name, _("a rejection message can only be written to a text field")
+                    )
             elif field.codes:
                 yield from errors.codes(field, (value,), where)
             elif field.rows or not all(
                 turns_back(lens, value) for side in BOTH if (lens := lens_of(field, side))
             ):
-                yield errors.wrong(where, name, _('"{value}" is no value of this field').format(value=value))
+                yield errors.wrong(
+                    where, name, _('"{value}" is not a value of this field').format(value=value)
+                )
 
 
 def _check_moves(errors: RuleErrors) -> Iterator[Fatal]:

@@ -63,7 +63,7 @@ def _check_path(
         yield errors.wrong(
             where,
             field.name,
-            _('the place "{text}" tells which row it is: no field can be there').format(text=text),
+            _('the path "{text}" identifies the row, so it cannot hold a field').format(text=text),
         )
     if owner := _owner_of(keys, taken):
         yield errors.wrong(
@@ -128,7 +128,9 @@ def _envelope(errors: RuleErrors, fields: Sequence[RowField], side: Side) -> Ite
                 yield errors.wrong(
                     f"$.fields[{index}].{side}",
                     field.name,
-                    _('"{text}" is a word of the exchange, no field of a record').format(text=text),
+                    _('"{text}" is reserved by the exchange protocol and is not a record field').format(
+                        text=text
+                    ),
                 )
 
 
@@ -163,16 +165,13 @@ def _direction(errors: RuleErrors, field: FieldRule, place: Place, side: Side, w
         yield errors.wrong(
             f"{where}.writes",
             field.name,
-            _("only the side that rules a field may go unwritten (source: {system})").format(system=side),
+            _("only the source of a field can be read-only (source: {system})").format(system=side),
         )
     if not place.writes and place.copies:
-        yield errors.wrong(f"{where}.copies", field.name, _("what is not written has no copies"))
+        yield errors.wrong(f"{where}.copies", field.name, _("a field that is not written cannot have copies"))
     if place.writes == (place.reason is not None):
         yield errors.wrong(
             where,
             field.name,
-            _(
-                "a field that is not written (writes: false), and only such a one, says why (reason: "
-                "{ru, en})"
-            ),
+            _("a reason (reason: {ru, en}) is required if writes is false, and not allowed otherwise"),
         )

@@ -60,7 +60,7 @@ class KindChecker:
             yield errors.wrong(
                 "$.kind",
                 "",
-                _('the data type "{kind}" stands in a file of another name').format(kind=rule.kind),
+                _('the file name does not match the data type "{kind}"').format(kind=rule.kind),
                 [errors.located.path.stem],
             )
         for keyword in ("kind", "collection"):
@@ -124,7 +124,7 @@ def _check_parent(errors: RuleErrors, name: str, parent: KindRule) -> Fatal | No
         return errors.wrong(
             where,
             name,
-            _('the data type "{kind}" has a key of several fields: no single one names a parent').format(
+            _('the data type "{kind}" has a composite key, so a single field cannot reference it').format(
                 kind=parent.kind
             ),
         )
@@ -136,8 +136,8 @@ def _check_parent(errors: RuleErrors, name: str, parent: KindRule) -> Fatal | No
         where,
         name,
         _(
-            'a field of sort {type_name} does not name the data type "{kind}": '
-            "its key is of sort {other_type_name}"
+            'a field of type {type_name} cannot reference the data type "{kind}", whose key has type '
+            "{other_type_name}"
         ).format(type_name=type_names[0], kind=parent.kind, other_type_name=type_names[1]),
     )
 

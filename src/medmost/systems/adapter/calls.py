@@ -128,7 +128,7 @@ class Requests:
         )
         results = path_reader(words.answers)((await self._http.call(call)).object())
         if not isinstance(results, list) or len(results) != len(writes):
-            raise invalid_response_error(self.side, _("not every write is answered"))
+            raise invalid_response_error(self.side, _("the response has no result for some writes"))
         return call, [self._one_of_many(words, item) for item in results]
 
     def _one_of_many(self, config: Bulk, item: Any) -> SystemResponse:
@@ -256,7 +256,7 @@ class Requests:
         """
         path = self._http.relative_path(address) if isinstance(address, str) else None
         if path is None:
-            raise invalid_response_error(self.side, _("an address leads to another host"))
+            raise invalid_response_error(self.side, _("a URL points to another host"))
         return path
 
     def ref_in(self, address: Any) -> str:
@@ -265,7 +265,7 @@ class Requests:
             return str(address)
         found = _ID.search(self.within(address))
         if found is None:
-            raise invalid_response_error(self.side, _("an address names no record"))
+            raise invalid_response_error(self.side, _("a URL does not identify a record"))
         return unquote(found[1])
 
     def _encoded(self, body: Any) -> bytes:

@@ -14,6 +14,7 @@ from medmost.domain.values import path_writer
 from medmost.systems.adapter.definition.language import DividedTime, Sign, SystemFile
 from medmost.systems.adapter.paths import keys_at, path_reader, sign_reader
 from medmost.systems.error_mapping import RemoteError, rejection_error
+from medmost.translation import gettext as _
 
 
 class MadeMembers:
@@ -42,7 +43,11 @@ class MadeMembers:
         elif name in self._signs and value is not None:
             sign = self._signs[name].get(value)
             if not isinstance(sign, Mapping):
-                reason = f"{name}: значение «{value}» система ставит только сама"
+                reason = (
+                    _('{name}: only the system itself can set the value "{value}"')
+                    .format(name=name, value=value)
+                    .ru
+                )
                 raise rejection_error(self._side, RemoteError("not_writable", reason, name))
             _set(doc, sign)
 
@@ -56,7 +61,7 @@ def _join_time(config: DividedTime, doc: Doc) -> str:
 
 
 def _split_time(config: DividedTime, doc: Doc, value: str | None) -> None:
-    day, _, hour = (value or "").replace("T", " ", 1).partition(" ")
+    day, __, hour = (value or "").replace("T", " ", 1).partition(" ")
     for path, part in ((config.date, day), (config.time, hour)):
         if part:
             path_writer.put(doc, keys_at(path), part)

@@ -19,6 +19,7 @@ from medmost.systems.adapter.paths import keys_at, path_reader
 from medmost.systems.adapter.record import ADDED, RecordForm
 from medmost.systems.contract import Page
 from medmost.systems.error_mapping import RemoteError, rejection_error
+from medmost.translation import gettext as _
 
 REMEMBERED = 3600.0
 """The cache lifetime of a number, in seconds. A write always verifies the number."""
@@ -94,7 +95,7 @@ class NamedRecords:
                 continue
             ref = await self._find(name, str(number), until)
             if ref is None:
-                reason = f"{config.of}: нет записи с таким номером"
+                reason = _("{kind}: there is no record with this number").format(kind=config.of).ru
                 raise rejection_error(
                     self._requests.side, RemoteError("unknown_record", reason, name, "unknown_parent")
                 )
@@ -135,7 +136,7 @@ class NamedRecords:
 
     async def _find_known(self, name: str, number: str, until: float) -> str | None:
         """Search the cache for a number. Each match is fetched again because its number may have changed."""
-        for ref in [ref for ref, (cached, _) in self._known[name].numbers.items() if cached == number]:
+        for ref in [ref for ref, (cached, __) in self._known[name].numbers.items() if cached == number]:
             if await self._fetch_number(name, ref, until) == number:
                 return ref
         return None

@@ -183,7 +183,7 @@ class DescribedSystem:
         rows = await self._references.shown(self._requests.found(kind, body, items), until)
         found = [self._form.observation(kind, row) for row in rows]
         if origin is not None and any(observation.origin != origin for observation in found):
-            raise invalid_response_error(self.side, _("a search by our mark is ignored"))
+            raise invalid_response_error(self.side, _("a search by medmost's marker is ignored"))
         if self._lists.goes_on(body, len(rows)):
             raise invalid_response_error(self.side, _("a search finds more than a page"))
         return found
@@ -293,7 +293,7 @@ class DescribedSystem:
             return observation
         if observation.version != expected:
             raise stale_error(self.side)
-        raise invalid_response_error(self.side, _("a deleted record is still there"))
+        raise invalid_response_error(self.side, _("a deleted record still exists"))
 
     # Webhooks and health
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
@@ -356,7 +356,7 @@ class DescribedSystem:
             raise invalid_response_error(self.side, _("an item has no id or version"))
         observation = await self.read(write.kind, ref, until)
         if observation is None:
-            raise invalid_response_error(self.side, _("a written record is not there"))
+            raise invalid_response_error(self.side, _("a written record was not found"))
         confirmed = write.ref is None or self._confirms(response, record)
         if not confirmed and observation.version == write.expected:
             raise invalid_response_error(self.side, _("neither the response nor the record shows a change"))
@@ -410,7 +410,9 @@ class DescribedSystem:
         return observation
 
     def _unknown(self) -> Refused:
-        return rejection_error(self.side, RemoteError("not_found", "Записи нет в системе"))
+        return rejection_error(
+            self.side, RemoteError("not_found", _("The record does not exist in the system").ru)
+        )
 
     def _end(self) -> float:
         return self._http.clock.monotonic() + self._settings.deadline

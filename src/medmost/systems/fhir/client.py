@@ -160,7 +160,7 @@ class FhirClient:
         elif (own := self._http.relative_path(link)) is not None:
             path = own.removeprefix(self._root)
         else:
-            raise invalid_response_error(self.side, _("an address leads to another host"))
+            raise invalid_response_error(self.side, _("a URL points to another host"))
         return self._bundle(await self._get(route, path, until, (200,)))
 
     async def search(self, type_: str, parameters: Parameters, until: float) -> list[Doc]:

@@ -10,6 +10,7 @@ from medmost.systems.error_mapping import RemoteError, rejection_error, retry_la
 from medmost.systems.fhir.client import FhirClient, member
 from medmost.systems.fhir.datatypes import descendants, instant
 from medmost.systems.fhir.graph import Target, parse_reference
+from medmost.translation import gettext as _
 
 RESERVATION = "urn:medmost:booking"
 """The identifier system that marks a reserved Slot, so that a retry recognizes its own reservation."""
@@ -30,7 +31,7 @@ class Slots:
 
         `owner` identifies the booking. Raises `Refused` with the meaning `slot_taken` if no Slot is free.
         """
-        for _ in range(MAX_ATTEMPTS):
+        for __ in range(MAX_ATTEMPTS):
             slots = await self._candidates(appointment, until)
             if not slots:
                 return None
@@ -41,7 +42,8 @@ class Slots:
             slot = next((slot for slot in usable if slot.get("status") == "free"), None)
             if slot is None:
                 raise rejection_error(
-                    self._side, RemoteError("slot-taken", "Время уже занято", means="slot_taken")
+                    self._side,
+                    RemoteError("slot-taken", _("The slot is already taken").ru, means="slot_taken"),
                 )
             identifiers = [*_other_identifiers(slot), {"system": RESERVATION, "value": owner}]
             try:
@@ -56,7 +58,7 @@ class Slots:
         targets = self._targets(appointment.get("slot"), "Slot")
         taken = await self._taken(appointment, owner, until) if targets else set()
         for target in targets:
-            slot, _ = await self._client.read("Slot", target.id, until)
+            slot, __ = await self._client.read("Slot", target.id, until)
             if (
                 slot
                 and slot.get("status") == "busy"
@@ -110,12 +112,12 @@ class Slots:
             for other in await self._client.search("Appointment", {"date": appointment["start"]}, until)
             if other.get("status") in OCCUPYING
             and other.get("id") != appointment.get("id")
-            and not any(entry.get("value") == owner for _, entry in descendants(other.get("identifier")))
+            and not any(entry.get("value") == owner for __, entry in descendants(other.get("identifier")))
             for target in self._targets(other.get("slot"), "Slot")
         }
 
     def _targets(self, value: object, type_: str) -> list[Target]:
-        references = (str(entry.get("reference")) for _, entry in descendants(value))
+        references = (str(entry.get("reference")) for __, entry in descendants(value))
         targets = (parse_reference(reference, self._client.bases) for reference in references)
         return [target for target in targets if target is not None and target.type == type_]
 

@@ -133,7 +133,7 @@ class FhirSystem(DescribedSystem):
             return []
         found = await self._reader.records(kind, resources, until)
         if origin is not None and any(record.origin != origin for record in found):
-            raise invalid_response_error(self.side, _("a search by our mark is ignored"))
+            raise invalid_response_error(self.side, _("a search by medmost's marker is ignored"))
         return found
 
     def from_webhook(self, kind: str, record: Any) -> Observation | None:  # noqa: ARG002  # the contract
@@ -253,7 +253,7 @@ class FhirSystem(DescribedSystem):
             return record
         if record.version != expected:
             raise stale_error(self.side)
-        raise invalid_response_error(self.side, _("a deleted record is still there"))
+        raise invalid_response_error(self.side, _("a deleted record still exists"))
 
     async def update_unchecked(self, record: Observation) -> None:
         """Rewrite a test record without reading it first, to test whether the server checks `If-Match`."""
@@ -275,7 +275,11 @@ class FhirSystem(DescribedSystem):
             base = write.base or dict.fromkeys(write.doc)
             return stored, updated(stored, base, write.doc, self._reader.graph())
         except UnreadableError as error:
-            reason = f"Значение хранится в {error.path} и меняется только в самой системе"
+            reason = (
+                _("The value is stored in {path} and can only be changed in the system itself")
+                .format(path=error.path)
+                .ru
+            )
             raise rejection_error(self.side, RemoteError("not-supported", reason, error.path)) from None
 
     async def _stored(self, kind: str, ref: str, expected: int, base: Doc | None, until: float) -> Doc:
@@ -377,7 +381,7 @@ class FhirSystem(DescribedSystem):
         """Update or delete a resource on the condition that its version is unchanged."""
         if body is not None and HELD in stored:  # writing a placeholder back would delete members
             raise rejection_error(
-                self.side, RemoteError("too-costly", "Ресурс превышает пределы medmost", None)
+                self.side, RemoteError("too-costly", _("The resource exceeds medmost's limits").ru, None)
             )
         words = self._system.delete if body is None else self._system.change
         ref, tag = str(stored["id"]), member(stored, "meta", "versionId")
@@ -402,7 +406,7 @@ class FhirSystem(DescribedSystem):
         ref = write.ref or self._requests.ref_in(response.headers.get("Location"))
         record = await self.read(write.kind, ref, until)
         if record is None:
-            raise invalid_response_error(self.side, _("a written record is not there"))
+            raise invalid_response_error(self.side, _("a written record was not found"))
         tag = response.headers.get("ETag")
         is_as_written = tag == f'W/"{member(record.doc, "meta", "versionId")}"' if tag else write.ref is None
         return msgspec.structs.replace(record, read_back=not is_as_written)

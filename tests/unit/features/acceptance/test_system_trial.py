@@ -100,10 +100,10 @@ async def test_a_system_that_keeps_its_word_passes(kind: str) -> None:
 @pytest.mark.parametrize(
     ("make", "broken"),
     [
-        (NoConditions, "a change onto an old version is refused"),
-        (MakesTwins, "made again it is the same record"),
-        (IgnoresTheMark, "nobody has a mark that was never given"),
-        (DeletesInAnyCase, "a delete onto an old version is refused"),
+        (NoConditions, "an update of an outdated version is rejected"),
+        (MakesTwins, "a repeated create returns the same record"),
+        (IgnoresTheMark, "a search for an unused marker finds nothing"),
+        (DeletesInAnyCase, "a delete of an outdated version is rejected"),
         (LosesSightOfDeletes, "reads as deleted afterwards"),
     ],
 )

@@ -81,13 +81,13 @@ def test_table_is_read_in_common_spreadsheet_formats(tmp_path: Path, content: st
         (f"{CONDITIONS}.csv", TABLE, "version is unknown"),
         ("conditions.csv", TABLE, "name the file by"),
         (f"{CONDITIONS}_3.1.csv", TABLE + "3,\n", "3.*has no name"),
-        (f"{CONDITIONS}_3.1.csv", TABLE + "1,Ещё раз\n", "1 is there twice"),
+        (f"{CONDITIONS}_3.1.csv", TABLE + "1,Ещё раз\n", "1 appears twice"),
         (f"{CONDITIONS}_3.1.csv", TABLE + ",Без кода\n", "has no code"),
         (f"{CONDITIONS}_3.1.csv", TABLE + "1.2E+15,Сокращён\n", "shortened"),
         (f"{CONDITIONS}_3.1.csv", TABLE + "3,Дома,и ещё\n", "line 4: 3 cells for 2 columns"),
-        (f"{CONDITIONS}_3.1.csv", "A,B\n1,2\n", "no column of codes"),
-        ("one.json", {"result": "ERROR", "resultText": "Неверный ключ"}, "refused: Неверный ключ"),
-        ("one.json", {"hello": 1}, "no answer of the register"),
+        (f"{CONDITIONS}_3.1.csv", "A,B\n1,2\n", "the code column or the name column is missing"),
+        ("one.json", {"result": "ERROR", "resultText": "Неверный ключ"}, "returned an error: Неверный ключ"),
+        ("one.json", {"hello": 1}, "neither a registry response"),
         ("one.json", "{", "no JSON"),
         ("one.json", answers(POSTS)["passport"], "data of .* is missing"),
         (f"{POSTS}.json", answers(POSTS)["data"], "passport of .* is missing"),
@@ -121,7 +121,7 @@ def test_index_file_provides_versions_and_row_counts(tmp_path: Path) -> None:
     (dictionary,) = read_dictionaries([tmp_path])
     assert (dictionary.version, dictionary.name) == ("3.1", "Условия")
     write_file(tmp_path, "index.json", {CONDITIONS: {"version": "3.1", "rows": 4}})
-    with pytest.raises(Fatal, match="2 rows where"):
+    with pytest.raises(Fatal, match="found 2 rows, but"):
         read_dictionaries([tmp_path])
 
 

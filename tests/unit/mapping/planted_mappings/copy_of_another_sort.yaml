@@ -1,5 +1,5 @@
 # kind: policy
-# says: the copy's format is of another sort
+# says: the copy's format has a different value type
 extends: policy
 fields:
   - name: birth_date

@@ -1,4 +1,4 @@
 # kind: slot
-# says: this field is no time
+# says: this field is not a time
 extends: slot
 expires: status # wrong

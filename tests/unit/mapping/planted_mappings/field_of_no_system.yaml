@@ -1,5 +1,5 @@
 # kind: policy
-# says: no system shows the field
+# says: the field is not mapped in either system
 extends: policy
 fields:
   - name: blood

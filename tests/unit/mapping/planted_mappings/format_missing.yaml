@@ -1,5 +1,5 @@
 # kind: policy
-# says: no format is named (as)
+# says: no format is specified (as)
 extends: policy
 fields:
   - name: email

@@ -1,5 +1,5 @@
 # kind: vaccination
-# says: a key field must be at both systems
+# says: a key field must exist in both systems
 extends: vaccination
 fields:
   - name: dose

@@ -1,5 +1,5 @@
 # kind: visit
-# says: a leader is a field of style: forward
+# says: the leading field must have style: forward
 extends: visit
 fields:
   - name: cancel_reason

@@ -1,5 +1,5 @@
 # kind: visit
-# says: a refusal's words go into a text only
+# says: a rejection message can only be written to a text field
 extends: visit
 on_refused:
   SIM_SLOT_TAKEN: {status: null} # wrong

@@ -1,5 +1,5 @@
 # kind: result
-# says: a row is known by one required field at least
+# says: a row must have at least one required field
 extends: result
 fields:
   - name: observations

@@ -82,7 +82,7 @@ def _files(path: Path) -> list[Path]:
     files = [file for file in sorted(path.iterdir()) if file.suffix.lower() in (".json", *TABLES)]
     files = [file for file in files if file.name != INDEX and not file.name.startswith((".", "~$"))]
     if not files:
-        raise _wrong(path, _("the folder holds no dictionaries (.json, .csv)"))
+        raise _wrong(path, _("the directory contains no dictionaries (.json, .csv)"))
     return files
 
 
@@ -132,14 +132,14 @@ class _Answers:
         if isinstance(part, list):
             part = {"list": part}
         if not isinstance(part, dict) or not _is_answer(part):
-            raise _wrong(file, _("this is no answer of the register (passport or data) and no dictionary"))
+            raise _wrong(file, _("this is neither a registry response (passport or data) nor a dictionary"))
         if str(part.get("result", "OK")).upper() != "OK":
             message = str(part.get("resultText") or part.get("message") or part["result"])[:200]
-            raise _wrong(file, _("the register has refused: {message}").format(message=message))
+            raise _wrong(file, _("the registry returned an error: {message}").format(message=message))
         oid = _oid_of(part) or known or _oid_in(file)
         if (rows := _rows_of(part)) is None:
             if not oid:
-                raise _wrong(file, _("the passport names no OID of a dictionary"))
+                raise _wrong(file, _("the passport contains no dictionary OID"))
             if oid in self._passports and self._passports[oid][1].get("version") != part.get("version"):
                 raise _wrong(
                     file,
@@ -162,8 +162,8 @@ class _Answers:
                 raise _wrong(
                     file,
                     _(
-                        "whose data is this? Put the passport beside it, and name the file by the "
-                        "dictionary's OID"
+                        "cannot identify the dictionary: add its passport to the directory, and name the "
+                        "file after its OID"
                     ),
                 )
             (oid,) = self._passports
@@ -266,9 +266,9 @@ def _from_table(file: Path) -> Dictionary:
     if version is None:
         raise _wrong(
             file,
-            _("the version is unknown: put {index} beside it, or name the file {oid}_VERSION.csv").format(
-                index=INDEX, oid=oid
-            ),
+            _(
+                "the version is unknown: add {index} to the directory, or name the file {oid}_VERSION.csv"
+            ).format(index=INDEX, oid=oid),
         )
     tables = _tables(file, metadata.get("columns") or ())
     columns = list(tables[0].columns)
@@ -278,7 +278,7 @@ def _from_table(file: Path) -> Dictionary:
     if len(rows) != (expected := _whole(metadata.get("rows"))) and expected:
         raise _wrong(
             file,
-            _("{count} rows where {index} says {expected}").format(
+            _("found {count} rows, but {index} specifies {expected}").format(
                 count=len(rows), index=INDEX, expected=expected
             ),
         )
@@ -367,7 +367,7 @@ def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
         available = ", ".join(dictionary.columns)[:200]
         raise _wrong(
             file,
-            _("there is no column of codes, or none of names; there are {available}").format(
+            _("the code column or the name column is missing; found: {available}").format(
                 available=available
             ),
         )
@@ -395,6 +395,6 @@ def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
             )
         in_force = not dictionary.is_expired(row)
         if in_force and seen.get(row[code]):
-            raise _wrong(file, _("the code {row} is there twice").format(row=row[code]))
+            raise _wrong(file, _("the code {row} appears twice").format(row=row[code]))
         seen[row[code]] = in_force or seen.get(row[code], False)
     return msgspec.structs.replace(dictionary, rows=rows)

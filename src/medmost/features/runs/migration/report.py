@@ -17,10 +17,10 @@ from medmost.translation import Message, pgettext
 from medmost.translation import gettext as _
 
 _LABELS: Final[dict[str, Message]] = {
-    "title": _("Plan of a migration"),
+    "title": _("Migration plan"),
     "nothing": _("A dry run: nothing was written anywhere"),
     "read": _("Records read"),
-    "writes": _("Writes to come"),
+    "writes": _("Planned writes"),
     "kind": _("Data type"),
     "counts": _("What will be done"),
     "fields": _("Which fields"),
@@ -44,7 +44,7 @@ _LABELS: Final[dict[str, Message]] = {
     "delete": _("Delete"),
     "differ": _("Differ: an operator decides"),
     "refuse": _("Not linked: ambiguous or refused"),
-    "invalid": pgettext("runs", "Do not fit the mapping"),
+    "invalid": pgettext("runs", "Do not match the mapping"),
     "foreign": _("Not in the source system"),
     "no_consent": _("No consent"),
     "alone": _("Correct in one system"),

@@ -13,7 +13,10 @@ from medmost.translation import gettext as _
 def limits_of(system: SystemFile) -> Iterator[Message]:
     """Yield a message for each capability that the system is missing, including the consequence."""
     if system.python:
-        yield _("A class speaks to the system: only `medmost system try` shows which promises it keeps.")
+        yield _(
+            "The system is connected through a custom class. Run `medmost system try` to see which "
+            "guarantees it provides."
+        )
         return
     if omitted := ", ".join(
         kind for kind in BUILTIN_KINDS if system.collections and kind not in system.collections
@@ -29,11 +32,11 @@ def limits_of(system: SystemFile) -> Iterator[Message]:
         )
     if not repeats_creates_safely(system):
         yield _(
-            "A repeated create is not recognised: medmost looks for the record before it repeats. "
-            "If the first one arrives later, there is a twin, which the audit reports."
+            "Creates are not idempotent: medmost searches for the record before it retries. "
+            "If the first request arrives later, the audit reports the duplicate."
         )
     if system.find.origin is None:
-        yield _("There is no search by our mark: a record is sought by its natural key only.")
+        yield _("There is no search by medmost's marker: records are found only by their natural key.")
     if system.find.key is None:
         yield _("There is no search by key: medmost creates no records in this system.")
     elif system.find.key.personal_data_in_url:
@@ -51,7 +54,7 @@ def limits_of(system: SystemFile) -> Iterator[Message]:
     elif system.tombstones is not None and system.tombstones.version is None:
         yield _("Deletes have no version: a record that comes back under its old id is not noticed.")
     if system.webhooks is None:
-        yield _("There are no webhooks: medmost hears of changes when it polls.")
+        yield _("There are no webhooks: medmost detects changes by polling.")
     if system.environment == "not shown":
         yield _(
             "The system does not name its environment: check the address yourself before you allow writes."

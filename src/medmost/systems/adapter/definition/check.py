@@ -100,12 +100,12 @@ class _Validator:
                 yield self._error(
                     where,
                     _(
-                        '"{address}": an address begins with / or {{records}}, the host stands in '
-                        "systems.toml only"
+                        '"{address}": an address begins with / or {{records}}; '
+                        "the host belongs in systems.toml"
                     ).format(address=address),
                 )
             elif "?" in address or "#" in address or not address.isprintable():
-                yield self._error(where, _("parameters of an address stand in `ask`"))
+                yield self._error(where, _("URL parameters belong in `ask`"))
 
     def _texts(self, what: str) -> Iterator[tuple[str, str]]:
         """Yield every string that the schema annotates as `what`, with its path in the file."""
@@ -185,7 +185,7 @@ class _Validator:
             if method == "GET" and isinstance(member, dict | list | None):
                 yield self._error(
                     f"{where}.{keyword}.{name}",
-                    _("an address holds plain parameters only; `method: POST` carries what is nested"),
+                    _("a URL can contain only flat parameters; use `method: POST` for nested values"),
                 )
 
     def _members(self, where: str, body: Any, allowed: tuple[str, ...]) -> Iterator[_LineError]:
@@ -214,7 +214,7 @@ class _Validator:
                     f"{where}.{name}", _("medmost itself writes the header {name}").format(name=name)
                 )
             elif not (name + text).isprintable() or not name.isascii() or " " in name or ":" in name:
-                yield self._error(f"{where}.{name}", _("this is no header"))
+                yield self._error(f"{where}.{name}", _("this is not a valid header"))
 
     def _names(self, where: str, text: str, allowed: tuple[str, ...]) -> Iterator[_LineError]:
         for name in names_in(text):
@@ -247,7 +247,7 @@ class _Validator:
         required = ("since",) if isinstance(pages.size, int) or pages.by == "whole" else ("since", "size")
         for name in required:
             if name not in names:
-                yield self._error("$.list.ask", _("nothing asks with {{{name}}}").format(name=name))
+                yield self._error("$.list.ask", _("no request uses {{{name}}}").format(name=name))
         if pages.by == "whole":
             return
         if pages.by == "border":
@@ -257,7 +257,7 @@ class _Validator:
         if pages.at is None:
             yield self._error("$.list.pages", _("pages by `{by}` need `at`").format(by=pages.by))
         if pages.by == "token" and "token" not in names_in_body(config.next):
-            yield self._error("$.list", _("`next` does not ask with {token}"))
+            yield self._error("$.list", _("`next` does not use {token}"))
 
     def _writes(self) -> Iterator[_LineError]:
         record = self._system.record
@@ -297,22 +297,22 @@ class _Validator:
     def _find(self) -> Iterator[_LineError]:
         find, record = self._system.find, self._system.record
         if find.origin is not None and record.origin is None:
-            yield self._error("$.find.origin", _("`record` tells no `origin`"))
+            yield self._error("$.find.origin", _("`record` does not define `origin`"))
         if find.key is None:
             return
         if find.key.method == "GET" and (find.key.body is not None or find.key.form or not find.key.fields):
             yield self._error(
                 "$.find.key.method",
                 _(
-                    "a key is a policy number: none stands in an address; "
-                    "GET searches by parameters of `fields` only, which tell nothing of a person"
+                    "a key is a policy number and must not appear in a URL; "
+                    "a GET search may use only `fields` parameters without personal data"
                 ),
                 ("POST",),
             )
         elif find.key.method == "POST" and (find.key.body is None) == (not find.key.form):
             yield self._error("$.find.key", _("one of `body` and `form` is needed"))
         if isinstance(find.key.body, dict) and "key" not in names_in_body(find.key.body):
-            yield self._error("$.find.key.body", _("`body` does not hold {key}"))
+            yield self._error("$.find.key.body", _("`body` does not contain {key}"))
         for keyword in ("form", "fields"):
             for kind, members in getattr(find.key, keyword).items():
                 for member, text in members.items():
@@ -325,7 +325,8 @@ class _Validator:
         system = self._system
         if system.read.gone and system.tombstones is None and system.record.deleted is None:
             yield self._error(
-                "$.read.gone", _("`tombstones` shows the version of a deleted record, and there is none")
+                "$.read.gone",
+                _("the version of a deleted record is read from `tombstones`, which is not defined"),
             )
 
     def _added(self) -> Iterator[_LineError]:
@@ -341,7 +342,7 @@ class _Validator:
                 elif name in names or "." in name:
                     yield self._error(
                         f"$.{keyword}.{name}",
-                        _('the name "{name}" is taken or holds a point').format(name=name),
+                        _('the name "{name}" is already used or contains a period').format(name=name),
                     )
                 names.add(name)
 

@@ -157,7 +157,7 @@ class Lists:
                 return form.gone(kind, ref, row)
             observation = None if ref is None else await self._read(kind, ref, until)
             if observation is None:
-                raise invalid_response_error(self.side, _("a listed record is not there"))
+                raise invalid_response_error(self.side, _("a listed record does not exist"))
             return msgspec.structs.replace(observation, stamp=form.stamp(row) or observation.stamp)
 
         return list(await asyncio.gather(*map(read, rows)))

@@ -95,7 +95,7 @@ async def walk(
         if not in_place:
             restarts += 1
             if restarts > MOST_RESTARTS:
-                raise invalid_response_error(side, _("the list does not hold still"))
+                raise invalid_response_error(side, _("the list keeps changing while it is read"))
             position = msgspec.structs.replace(position, page=0, row=None)
             continue
         _check(listing, position, side)

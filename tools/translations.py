@@ -1,7 +1,8 @@
 """Update the translation catalogs from the source code: `python -m tools.translations [--check] [DOMAIN...]`.
 
 New messages are added without a translation, and unused messages are removed. With `--check`, nothing is
-written, and the exit status is 1 if a catalog is incomplete or out of date.
+written, and the exit status is 1 if a catalog is incomplete or out of date. Russian text in the
+Python code is also an error, unless the module is listed in `RUSSIAN_DATA`.
 """
 
 from __future__ import annotations
@@ -36,6 +37,29 @@ msgstr ""
 "n%10>=2 && n%10<=4 && (n%100<10 || n%100>=20) ? 1 : 2);\n"
 
 """
+RUSSIAN_WORD = re.compile("[А-Яа-яЁё][а-яё]")
+RUSSIAN_DATA = {
+    "vocabularies and patterns for parsing Russian input": """
+        auth/passwords domain/values/normalize domain/values/parse features/conflicts/similarity
+        features/documents/dictionaries/model features/documents/edition_choice features/links/consent_file
+        features/links/consent_wording features/schedule/views files/spreadsheets logging
+        mapping/crosswalk mapping/formats sync/pairs/policy_identity systems/fhir/contacts
+    """,
+    "values that are exchanged with the systems": """
+        features/booking/book features/booking/channel features/documents/remd/callbacks
+        features/insurance/client systems/fhir/datatypes systems/fhir/normalize/observations
+        systems/fhir/normalize/report
+    """,
+    "documents in Russian, and texts that show both languages at once": """
+        config/defaults features/access/forms features/access/registration features/erasure/certificate
+        features/mappings/propose_overlay mapping/checks/examples server/recovering web/rendering
+    """,
+    "test records, and the demo's data": """
+        features/acceptance/requirements features/acceptance/sample_records channel_activity demo fhir_data
+        welcome
+    """,
+}
+"""The modules that may contain Russian string literals, by reason. Paths are relative to their package."""
 
 
 class Entry(NamedTuple):
@@ -174,6 +198,35 @@ def placeholders(text: str) -> set[str]:
         return names | {"unbalanced braces"}
 
 
+def russian_literals(module: ast.Module) -> Iterator[int]:
+    """Yield the line of each Russian string, except in docstrings, messages and regular expressions."""
+    exempt: set[ast.AST] = set()
+    for node in ast.walk(module):  # a parent is visited before its children
+        if isinstance(node, ast.Expr):
+            exempt.add(node.value)
+        elif isinstance(node, ast.Call) and _is_exempt_function(node.func):
+            exempt.update(node.args)  # an English message may quote a Russian name
+        elif isinstance(node, ast.Constant) and node not in exempt and RUSSIAN_WORD.search(str(node.value)):
+            yield node.lineno
+
+
+def _is_exempt_function(function: ast.expr) -> bool:
+    return getattr(function, "id", None) in ("_", "pgettext") or getattr(function, "attr", None) == "compile"
+
+
+def untranslated_modules() -> Iterator[str]:
+    """Yield an error for each Russian literal outside `RUSSIAN_DATA`, and for each unneeded entry in it."""
+    allowed = {name for names in RUSSIAN_DATA.values() for name in names.split()}
+    unneeded = set(allowed)
+    for path, module in python_modules().items():
+        name = "/".join(path.relative_to(ROOT / "src").with_suffix("").parts[1:])
+        for line in russian_literals(module):
+            unneeded.discard(name)
+            if name not in allowed:
+                yield f"{path.relative_to(ROOT)}:{line}: Russian text; write it in English inside _()"
+    yield from (f"RUSSIAN_DATA: {name} contains no Russian text" for name in sorted(unneeded))
+
+
 def _parse(text: str) -> Catalog:
     return read_po(io.StringIO(text), abort_invalid=True)
 
@@ -183,7 +236,7 @@ def main() -> int:
     parser.add_argument("--check", action="store_true", help="only report problems")
     parser.add_argument("domains", nargs="*", default=list(DOMAINS), metavar="DOMAIN")
     options = parser.parse_args()
-    errors = []
+    errors = list(untranslated_modules())
     for domain in options.domains:
         path, entries = CATALOGS / f"{domain}.po", list(DOMAINS[domain]())
         text = path.read_text(encoding="utf-8") if path.exists() else HEADER

@@ -14,6 +14,8 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.i18n.choices import RESOLUTION_LABELS
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, duration, kind_name, parse, system_name
+from medmost.translation import EMPTY, pgettext
+from medmost.translation import gettext as _
 
 MAX_DIFF_CHARS = 2000
 """Maximum length for a character-level diff. Longer diffs are too slow to compute and hard to read."""
@@ -118,9 +120,7 @@ def format_value(value: Any, codes: Mapping[str, str], lang: Lang) -> str:
             date = f"{day}.{month}.{year}" if lang == "ru" else f"{year}-{month}-{day}"
             return f"{date} {time}{seconds}".rstrip()
     if isinstance(value, bool):
-        return {("ru", True): "да", ("ru", False): "нет", ("en", True): "yes", ("en", False): "no"}[
-            lang, value
-        ]
+        return (_("yes") if value else _("no")).text(lang)
     if isinstance(value, list) and value and all(isinstance(row, dict) for row in value):
         return "\n".join(
             " · ".join(format_value(cell, codes, lang) for cell in row.values() if cell) for row in value
@@ -231,31 +231,47 @@ def found_in(value_class: str, lang: Lang) -> str:
         return value_class.replace(" MB", " МБ")
     match = _SIZED_VALUE_CLASS.fullmatch(value_class)
     if match is None:
-        return _VALUE_CLASSES_RU.get(value_class) or _DATE_PATTERN.sub(
-            lambda pattern: pattern[0].translate(_DATE_LETTERS), value_class
-        )
-    return f"{_VALUE_CLASSES_RU[match[1]]} {match[2]} {_VALUE_CLASSES_RU.get(match[3], '')}".rstrip()
+        if value_class in _VALUE_CLASSES:
+            return _VALUE_CLASSES[value_class].ru
+        return _DATE_PATTERN.sub(lambda pattern: pattern[0].translate(_DATE_LETTERS), value_class)
+    return f"{_SIZE_WORDS[match[1]].ru} {match[2]} {_CONTENT_WORDS.get(match[3], EMPTY).ru}".rstrip()
 
 
 _SIZED_VALUE_CLASS: Final = re.compile(r"(text of|list of) (\d+)(?: (letters|digits|characters))?")
 
 
-_VALUE_CLASSES_RU: Final = {
-    "text of": "текст, знаков:", "list of": "список, строк:", "letters": "(буквы)", "digits": "(цифры)",
-    "characters": "", "missing": "пусто", "yes or no": "да или нет", "number": "число", "object": "объект",
-    "a list": "список", "an object": "объект", "text": "текст", "a number": "число",
-    "a whole number": "целое число",
-    "true, false": "да или нет", "a date of the calendar": "дата календаря",
-    "a time of the calendar": "время календаря", "a date since 1800": "дата не раньше 1800 года",
-    "a number of at most 15 digits": "число до 15 цифр",
-    "a whole number of at most 15 digits": "целое число до 15 цифр",
-    "a date": "дата", "a time since 1930": "время не раньше 1930 года",
-    "a number since 1970": "число секунд или миллисекунд с 1970 года",
-    "a name that is not masked": "имя без звёздочек", "16 digits": "16 цифр",
-    "11 digits with right check digits": "11 цифр с верным контрольным числом",
-    "10 / 12 digits": "10 или 12 цифр", "13 / 15 digits": "13 или 15 цифр", "NNNNPPXXX": "9 знаков",
-}  # fmt: skip
-"""Russian translations of the fixed phrases that mapping errors use for actual and expected values."""
+_SIZE_WORDS: Final = {word.en: word for word in (_("text of"), _("list of"))}
+_CONTENT_WORDS: Final = {"letters": _("(letters)"), "digits": _("(digits)")}
+_VALUE_CLASSES: Final = {
+    phrase.en: phrase
+    for phrase in (
+        pgettext("value class", "missing"),
+        _("yes or no"),
+        _("number"),
+        _("object"),
+        _("a list"),
+        _("an object"),
+        _("text"),
+        _("a number"),
+        _("a whole number"),
+        _("true, false"),
+        _("a date of the calendar"),
+        _("a time of the calendar"),
+        _("a date since 1800"),
+        _("a number of at most 15 digits"),
+        _("a whole number of at most 15 digits"),
+        _("a date"),
+        _("a time since 1930"),
+        _("a number since 1970"),
+        _("a name that is not masked"),
+        _("16 digits"),
+        _("11 digits with right check digits"),
+        _("10 / 12 digits"),
+        _("13 / 15 digits"),
+        _("NNNNPPXXX"),
+    )
+}
+"""The fixed phrases that mapping errors use for actual and expected values."""
 
 
 _DATE_LETTERS: Final = str.maketrans("YMDHS", "ГМДЧС")

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import ast
 import re
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -20,7 +18,7 @@ CATALOGS = [
 ]
 TEMPLATES = [path for directory in template_directories() for path in sorted(directory.rglob("*.html"))]
 CYRILLIC = re.compile("[а-яё]", re.IGNORECASE)
-UNTRANSLATED_NAMES = re.compile(r"ЕСИА|РЭМД|СМЭВ|ФЕРЗЛ|«[^»]+»")  # allowed in English text
+UNTRANSLATED_NAMES = re.compile(r"ЕСИА|РЭМД|СМЭВ|ФЕРЗЛ|КУ ФЭР|НСИ|«[^»]+»")  # allowed in English text
 PLACEHOLDERS = re.compile(r"\{[a-z_]*\}")
 
 
@@ -49,25 +47,12 @@ def test_template_contains_no_hard_coded_text(path: Path) -> None:
     assert set(re.findall(r"[A-Za-z]{3,}", bare)) <= {"medmost", "CSV", "HTML", "XLSX", "JSON", "return"}
 
 
-def error_messages() -> Iterator[tuple[str, str, str]]:
-    """Yield the location, Russian text and English text of every error that has both texts inline."""
-    for path in SOURCES.rglob("*.py"):
-        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
-            texts = [_literal_text(arg) for arg in node.args[:3]] if isinstance(node, ast.Call) else []
-            if len(texts) == 3 and texts[0].startswith("MM-") and all(texts):
-                yield f"{path.name}:{node.lineno}", texts[1], texts[2]
-
-
-def _literal_text(node: ast.expr) -> str:
-    """Return the literal parts of a string or f-string, or "" for any other expression."""
-    if isinstance(node, ast.JoinedStr):
-        return "".join(str(part.value) for part in node.values if isinstance(part, ast.Constant))
-    return node.value if isinstance(node, ast.Constant) and isinstance(node.value, str) else ""
-
-
 def test_every_error_has_both_languages() -> None:
-    errors = list(error_messages())
-    assert len(errors) > 100
-    for location, russian, english in errors:
-        assert CYRILLIC.search(russian) or not re.search(r"[a-z]{3}", english), location
-        assert not CYRILLIC.search(UNTRANSLATED_NAMES.sub("", english)), location
+    entries = [entry for entry in messages(CATALOGS[0].with_name("messages.po")) if not entry.pluralizable]
+    assert len(entries) > 1000
+    for entry in entries:
+        english, russian = (re.sub(r"\{[^{}]*\}", "", str(text)) for text in (entry.id, entry.string))
+        if "MEDMOST_LANG=" in english:  # tells the reader how to switch to the other language
+            continue
+        assert CYRILLIC.search(russian) or not re.search(r"[a-z]{3}", english), english
+        assert not CYRILLIC.search(UNTRANSLATED_NAMES.sub("", english)), english

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import ast
 import os
 from gettext import GNUTranslations
 from pathlib import Path
 
 import pytest
 from hatch_build import compile_catalogs
-from tools.translations import HEADER, Entry, problems, updated
+from tools.translations import HEADER, Entry, problems, russian_literals, updated
 
 from medmost.domain.errors import Fatal
 from medmost.translation import Message, join, verbatim
@@ -59,3 +60,19 @@ def test_edited_catalog_is_compiled_again(tmp_path: Path) -> None:
     compile_catalogs(tmp_path)
     with compiled.open("rb") as file:
         assert GNUTranslations(file).gettext("no file {path}") == "не найден файл {path}"
+
+
+@pytest.mark.parametrize(
+    ("source", "lines"),
+    [
+        ('fail("нет файла", "no file")', [1]),
+        ('text = f"нет файла {path}"', [1]),
+        ('_("no {name}").format(name="файла")', [1]),
+        ('_("Open «Моё здоровье»")', []),
+        ('"""Parse a value such as «нет»."""', []),
+        ('re.compile("да|нет")', []),
+    ],
+    ids=["argument", "f-string", "value", "message", "docstring", "pattern"],
+)
+def test_russian_literals_are_reported(source: str, lines: list[int]) -> None:
+    assert list(russian_literals(ast.parse(source))) == lines

@@ -1,5 +1,5 @@
 # kind: visit
-# says: "FULFILLED" (emias) is the word of the code "fulfilled"
+# says: "FULFILLED" (emias) is the value of the code "fulfilled"
 extends: visit
 fields:
   - name: status

@@ -1,5 +1,5 @@
 # kind: slot
-# says: "Patient.name" is no element of the data type's resources
+# says: "Patient.name" is not an element of the data type's resources
 extends: slot
 fields:
   - name: status

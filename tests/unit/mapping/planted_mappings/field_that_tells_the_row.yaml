@@ -1,5 +1,5 @@
 # kind: visit
-# says: tells which row it is
+# says: identifies the row
 extends: visit
 fields:
   - name: room

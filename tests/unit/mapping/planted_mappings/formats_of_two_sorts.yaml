@@ -1,5 +1,5 @@
 # kind: policy
-# says: the sides' formats are of different sorts: date and text
+# says: the systems' formats have different value types: date and text
 extends: policy
 fields:
   - name: valid_to

@@ -1,5 +1,5 @@
 # kind: slot
-# says: only the side that rules a field may go unwritten
+# says: only the source of a field can be read-only
 extends: slot
 fields:
   - name: ends_at

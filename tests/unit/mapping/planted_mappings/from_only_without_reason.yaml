@@ -1,5 +1,5 @@
 # kind: request
-# says: says why (reason: {ru, en})
+# says: a reason (reason: {ru, en}) is required
 extends: request
 fields:
   - name: order_id

@@ -1,4 +1,4 @@
 # kind: visit
-# says: data about health crosses only for linked policies
+# says: health data is transferred only for linked policies
 extends: visit
 personal: false # wrong

@@ -1,4 +1,4 @@
 # kind: slot
-# says: the data type "slots" stands in a file of another name
+# says: the file name does not match the data type "slots"
 extends: slot
 kind: slots # wrong

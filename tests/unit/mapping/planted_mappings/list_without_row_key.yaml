@@ -1,5 +1,5 @@
 # kind: result
-# says: which fields tell a row (row_key)
+# says: specify the fields that identify a row (row_key)
 extends: result
 fields:
   - name: observations

@@ -1,5 +1,5 @@
 # kind: policy
-# says: "11.1040" is no OID
+# says: "11.1040" is not an OID
 extends: policy
 fields:
   - name: sex

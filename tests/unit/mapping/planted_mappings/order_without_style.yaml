@@ -1,5 +1,5 @@
 # kind: visit
-# says: order goes with style: forward
+# says: order requires style: forward
 extends: visit
 fields:
   - name: status

@@ -1,5 +1,5 @@
 # kind: policy
-# says: phone: only gosuslugi shows the field
+# says: phone: only gosuslugi has the field
 extends: policy
 fields:
   - name: phone

@@ -1,5 +1,5 @@
 # kind: request
-# says: gosuslugi rules the field (source)
+# says: gosuslugi is the source of the field (source)
 extends: request
 fields:
   - name: comment

@@ -1,5 +1,5 @@
 # kind: slot
-# says: emias rules the field (source)
+# says: emias is the source of the field (source)
 extends: slot
 fields:
   - name: status

@@ -1,4 +1,4 @@
 # kind: visit
-# says: a field of sort oid does not name the data type "policy"
+# says: a field of type oid cannot reference the data type "policy"
 extends: visit
 parents: {organization_oid: policy} # wrong

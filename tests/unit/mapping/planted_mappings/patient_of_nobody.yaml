@@ -1,5 +1,5 @@
 # kind: policy
-# says: Patient.telecom tells of the patient
+# says: Patient.telecom describes the patient
 extends: policy
 fields:
   - name: phone

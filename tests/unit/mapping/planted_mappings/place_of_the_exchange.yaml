@@ -1,5 +1,5 @@
 # kind: slot
-# says: "version" is a word of the exchange
+# says: "version" is reserved by the exchange protocol
 extends: slot
 fields:
   - name: reception_type

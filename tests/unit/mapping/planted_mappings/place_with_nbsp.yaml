@@ -1,5 +1,5 @@
 # kind: policy
-# says: holds needless or unusual spaces
+# says: contains extra or unusual spaces
 extends: policy
 fields:
   - name: birth_date

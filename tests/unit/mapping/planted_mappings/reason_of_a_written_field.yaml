@@ -1,5 +1,5 @@
 # kind: policy
-# says: says why (reason: {ru, en})
+# says: a reason (reason: {ru, en}) is required
 extends: policy
 fields:
   - name: phone

@@ -1,5 +1,5 @@
 # kind: visit
-# says: ends_at: "tomorrow" is no value of this field
+# says: ends_at: "tomorrow" is not a value of this field
 extends: visit
 on_refused:
   SIM_SLOT_TAKEN: {ends_at: tomorrow} # wrong

@@ -1,5 +1,5 @@
 # kind: request
-# says: which does not show it
+# says: which does not have it
 extends: request
 fields:
   - name: files

@@ -134,7 +134,7 @@ def compared(value: Any, other: Any) -> list[DiffFragment]:
     if max(len(a), len(b)) > MAX_DIFF_CHARS:
         return [(a, a != b)]
     pieces: list[DiffFragment] = []
-    for opcode, start, end, __, _ in SequenceMatcher(None, a, b, autojunk=False).get_opcodes():
+    for opcode, start, end, __, __ in SequenceMatcher(None, a, b, autojunk=False).get_opcodes():
         if start != end:
             pieces.append((a[start:end], opcode != "equal"))
     # Sorting gives both values the same verdict, because the ratio depends on the order.

@@ -50,6 +50,11 @@ def test_text_comparison_is_exact() -> None:
     assert text.comparable("5.0") == "5.0"
 
 
+def test_title_has_both_languages() -> None:
+    kind = msgspec.structs.replace(VISIT, title_ru="Приём", title_en="Visit")
+    assert (kind.title.text("ru"), kind.title.text("en")) == ("Приём", "Visit")
+
+
 def test_field_paths_resolve_to_titles() -> None:
     titles = {"history": Message("История", "History"), "history.at": Message("Время", "Time")}
     kind = msgspec.structs.replace(VISIT, titles=titles)

@@ -16,7 +16,7 @@ from medmost.translation import Message
 _DEFAULT_TITLES: dict[str, Message] = dict(SYSTEM_NAMES)
 _RUSSIAN = {Side.GOSUSLUGI: re.compile(r"\bГосуслуг(?:и|ах|ами|ам)?\b"), Side.EMIAS: re.compile(r"\bЕМИАС\b")}
 _ENGLISH = {Side.GOSUSLUGI: re.compile(r"\bGosuslugi\b"), Side.EMIAS: re.compile(r"\bEMIAS\b('(?!\w))?")}
-Text = TypeVar("Text", bound=str | tuple[str, str])
+Text = TypeVar("Text", bound=str | Message)
 
 
 def set_system_titles(titles: Mapping[Side, Message]) -> None:
@@ -55,11 +55,7 @@ class TitledTexts(Mapping[str, Text]):
 
     def __getitem__(self, name: str) -> Text:
         text: Any = self._texts[name]
-        result: Any = (
-            apply_system_titles(text)
-            if isinstance(text, str)
-            else (apply_system_titles(text[0]), apply_system_titles(text[1]))
-        )
+        result: Any = apply_system_titles(text) if isinstance(text, str) else text.map(apply_system_titles)
         return result  # type: ignore[no-any-return]  # same type as the stored text
 
     def __iter__(self) -> Iterator[str]:

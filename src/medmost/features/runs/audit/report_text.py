@@ -114,5 +114,4 @@ LABELS: Final = TitledTexts(_LABELS)
 
 def word(name: str, lang: Lang) -> str:
     """Return the label with this name in the given language."""
-    message = LABELS[name]
-    return message.text(lang)
+    return LABELS[name].text(lang)

@@ -18,7 +18,7 @@ CATALOGS = [
 ]
 TEMPLATES = [path for directory in template_directories() for path in sorted(directory.rglob("*.html"))]
 CYRILLIC = re.compile("[а-яё]", re.IGNORECASE)
-UNTRANSLATED_NAMES = re.compile(r"ЕСИА|РЭМД|СМЭВ|ФЕРЗЛ|КУ ФЭР|НСИ|«[^»]+»")  # allowed in English text
+UNTRANSLATED_NAMES = re.compile(r"ЕСИА|РЭМД|СМЭВ|ФЕРЗЛ|КУ ФЭР|НСИ|СЭМД|«[^»]+»")  # allowed in English text
 PLACEHOLDERS = re.compile(r"\{[a-z_]*\}")
 
 

@@ -88,7 +88,7 @@ def test_table_is_read_in_common_spreadsheet_formats(tmp_path: Path, content: st
         (f"{CONDITIONS}_3.1.csv", "A,B\n1,2\n", "the code column or the name column is missing"),
         ("one.json", {"result": "ERROR", "resultText": "Неверный ключ"}, "returned an error: Неверный ключ"),
         ("one.json", {"hello": 1}, "neither a registry response"),
-        ("one.json", "{", "no JSON"),
+        ("one.json", "{", "not valid JSON"),
         ("one.json", answers(POSTS)["passport"], "data of .* is missing"),
         (f"{POSTS}.json", answers(POSTS)["data"], "passport of .* is missing"),
         (

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 from collections.abc import Iterator
 from dataclasses import dataclass, fields
+from functools import cache
 from pathlib import Path
 from urllib.parse import quote, quote_plus
 
@@ -94,15 +95,28 @@ def forms(text: str) -> Iterator[tuple[str, bytes]]:
 
 def traces(canary: Canary, where: bytes) -> list[str]:
     """Return the name and encoding of each canary value that occurs in `where`."""
-    low = where.lower()
-    found = []
+    lowercase = where.lower()
+    found = {
+        label
+        for (needle, exact), labels in _needles(canary).items()
+        if needle in (where if exact else lowercase)
+        for label in labels
+    }
+    return sorted(found)
+
+
+@cache
+def _needles(canary: Canary) -> dict[tuple[bytes, bool], set[str]]:
+    """Return the labels of each distinct search string, keyed by the string and whether case matters."""
+    needles: dict[tuple[bytes, bool], set[str]] = {}
     for name, spellings in canary.spellings().items():
         for spelling in spellings:
             for form, needle in forms(spelling):
                 exact = form.startswith(("base64", "UTF-16"))
-                if (needle in where) if exact else (needle.lower() in low):
-                    found.append(f"{name} as {form}")
-    return sorted(set(found))
+                needles.setdefault((needle if exact else needle.lower(), exact), set()).add(
+                    f"{name} as {form}"
+                )
+    return needles
 
 
 def traces_in_folder(canary: Canary, folder: Path) -> list[str]:

@@ -43,6 +43,8 @@ from support.memory.app import Town, town
 SIDE = Side.GOSUSLUGI
 TOPIC = f"deliver.{SIDE}"
 PATIENCE = 60.0
+TIMEOUT_SECONDS = 20.0
+"""The timeout of broker requests, which is long enough for a busy machine."""
 KIND = "organization"
 EXAMPLE = {rule.name: rule.example for rule in load_mappings()[KIND].rule.fields}
 
@@ -186,6 +188,10 @@ class Line:
         """Return a variant of the queue with an invalid password."""
         return None
 
+    def with_short_timeout(self) -> Queue | None:
+        """Return a variant of the queue that soon gives up on an unresponsive broker."""
+        return None
+
     @asynccontextmanager
     async def frozen(self) -> AsyncIterator[None]:
         """Simulate a network partition in which connections stay open but the broker is silent."""
@@ -196,7 +202,7 @@ class RabbitLine(Line):
     def __init__(self, here: Town, clock: Shifted) -> None:
         super().__init__(here, clock)
         self.url, self.prefix = broker("rabbitmq"), f"t{token_hex(4)}"
-        self.queue = RabbitMQ(self.url, prefix=self.prefix, deadline=2.0)
+        self.queue = RabbitMQ(self.url, prefix=self.prefix, deadline=TIMEOUT_SECONDS)
 
     @asynccontextmanager
     async def _channel(self) -> AsyncIterator[Any]:
@@ -232,10 +238,13 @@ class RabbitLine(Line):
 
     def full(self) -> Queue:
         self.prefix += "-small"
-        return RabbitMQ(self.url, prefix=self.prefix, max_length=1, deadline=2.0)
+        return RabbitMQ(self.url, prefix=self.prefix, max_length=1, deadline=TIMEOUT_SECONDS)
 
     def shut(self) -> Queue:
         return RabbitMQ(self.url.replace("://medmost:", "://medmost:x"), prefix=self.prefix, deadline=30.0)
+
+    def with_short_timeout(self) -> Queue:
+        return RabbitMQ(self.url, prefix=self.prefix, deadline=2.0)
 
     @asynccontextmanager
     async def frozen(self) -> AsyncIterator[None]:
@@ -248,7 +257,7 @@ class KafkaLine(Line):
         super().__init__(here, clock)
         self.url, self.prefix = broker("kafka"), f"t{token_hex(4)}"
         self.hosts = self.url.partition("://")[2]
-        self.queue = Kafka(self.url, prefix=self.prefix, partitions=3, deadline=2.0)
+        self.queue = Kafka(self.url, prefix=self.prefix, partitions=3, deadline=TIMEOUT_SECONDS)
 
     @asynccontextmanager
     async def _admin(self) -> AsyncIterator[Any]:
@@ -306,6 +315,9 @@ class KafkaLine(Line):
 
     def shut(self) -> Queue:
         return Kafka(self.url.replace("://", "://medmost:x@"), prefix=self.prefix, partitions=3, deadline=2.0)
+
+    def with_short_timeout(self) -> Queue:
+        return Kafka(self.url, prefix=self.prefix, partitions=3, deadline=2.0)
 
     @asynccontextmanager
     async def frozen(self) -> AsyncIterator[None]:

@@ -21,7 +21,7 @@ from medmost.queue.contract import decode_message, encode_messages
 from medmost.queue.kafka import Kafka
 from medmost.queue.rabbitmq import RabbitMQ
 from medmost.store.records.broker_marks import OVERDUE_SECONDS, RELAY_SECONDS
-from services.brokers import broker
+from services.brokers import broker, exclusive
 from support.databases import FreshDatabase
 from support.e2e.assert_in_sync import comes_level, doubled
 from support.e2e.processes import Process, Running, answers, link_everyone, medmost, stand
@@ -148,7 +148,16 @@ async def test_day_old_message_has_no_effect(one: Line) -> None:
     assert one.twice() == []
 
 
+@pytest.fixture
+def _exclusive_brokers() -> Iterator[None]:
+    """Keep the tests that expect a prompt response from running while a broker is suspended."""
+    with exclusive("brokers"):
+        yield
+
+
+@pytest.mark.usefixtures("_exclusive_brokers")
 async def test_unresponsive_broker_is_bypassed(one: Line) -> None:
+    one.queue = one.with_short_timeout()
     async with one.works():
         await one.owes(10)
         await one.level()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from secrets import token_hex
 
@@ -17,10 +17,17 @@ from medmost.queue.contract import Queue
 from medmost.queue.factory import create_queue
 from medmost.store import settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
-from services.brokers import secure
+from services.brokers import exclusive, secure
 
 pytestmark = pytest.mark.slow
 KINDS = [("rabbitmq", "PLAIN"), ("kafka", "SCRAM-SHA-512"), ("kafka", "PLAIN")]
+
+
+@pytest.fixture(autouse=True)
+def _responsive_brokers() -> Iterator[None]:
+    """Wait for the test that suspends the shared brokers, if another worker is running it."""
+    with exclusive("brokers"):
+        yield
 
 
 @pytest.fixture(autouse=True)

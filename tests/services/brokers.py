@@ -15,6 +15,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from fcntl import LOCK_EX, flock
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -42,10 +43,13 @@ def broker(name: str) -> str:
 
     `name` is "postgresql", "rabbitmq", "kafka", "vault", "hapi" or "medplum".
     """
-    configured_url = os.environ.get(f"MEDMOST_{name.upper()}_URL")
-    if configured_url:
-        return configured_url
-    result = _services(_folder(name), "start", name)
+    return os.environ.get(f"MEDMOST_{name.upper()}_URL") or _start(name, _folder(name))
+
+
+@cache
+def _start(name: str, folder: Path) -> str:
+    """Start a server unless it is running, and return its URL. The server runs until the end of the run."""
+    result = _services(folder, "start", name)
     if result.returncode:
         if os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1":
             pytest.fail(f"{name} is required here: {result.stderr}")
@@ -61,11 +65,18 @@ def alone_at(name: str) -> Iterator[str]:
     Use this for records that another test would otherwise synchronize or count.
     """
     url = broker(name)
+    with exclusive(name):
+        yield url
+
+
+@contextmanager
+def exclusive(name: str) -> Iterator[None]:
+    """Hold a lock that all workers of this run share."""
     folder = Path(os.environ[FOLDER])
     folder.mkdir(exist_ok=True)
     with (folder / f"{name}.alone").open("w") as lock:
         flock(lock, LOCK_EX)
-        yield url
+        yield
 
 
 def noted(name: str) -> Path:

@@ -144,8 +144,8 @@ def test_kafka_stores_a_created_topic(running: tuple[Path, dict[str, str]]) -> N
     address = urlsplit(url_of(running, "kafka")).netloc
     java = shutil.which("java")
     assert java is not None
-    command = [java, "-Xmx256m", "-cp", f"{LIBRARIES}/*", "org.apache.kafka.tools.TopicCommand"]
-    command += ["--bootstrap-server", address]
+    command = [java, "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", f"{LIBRARIES}/*"]
+    command += ["org.apache.kafka.tools.TopicCommand", "--bootstrap-server", address]
     for arguments in (["--create", "--topic", "deliveries", "--partitions", "3"], ["--list"]):
         result = subprocess.run(
             [*command, *arguments], capture_output=True, text=True, timeout=60, check=False

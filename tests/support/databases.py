@@ -24,6 +24,10 @@ def databases(server: str) -> Iterator[FreshDatabase]:
             created.append(name)
             return urlunsplit(urlsplit(server)._replace(path=f"/{name}"))
 
+        if "MEDMOST_POSTGRESQL_URL" not in os.environ:
+            # Autovacuum would visit each of several hundred abandoned databases every minute.
+            connection.execute("ALTER SYSTEM SET autovacuum_naptime = '1d'")
+            connection.execute("SELECT pg_reload_conf()")
         with psycopg.connect(create(prefix), autocommit=True) as migrated:
             upgrade.upgrade_server(migrated)
         yield lambda: create(f"{prefix}_{next(numbers)}", prefix)

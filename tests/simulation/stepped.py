@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
-from simulation.scenarios import (
+from simulation.stepped_scenarios import (
     Scenario,
     ScenarioResult,
     memory_directory,

@@ -21,10 +21,12 @@ from benchmarks.auditing import auditing
 from benchmarks.booking import booking
 from benchmarks.documents import documents
 from benchmarks.flowing import flowing
+from benchmarks.growth import growth
 from benchmarks.large_states import large_states
 from benchmarks.mapping import mapping
 from benchmarks.measure import PROGRAMS, QUICK, Row, Size, Wanted
 from benchmarks.merging import merging
+from benchmarks.migrating import migrating
 from benchmarks.noticing import noticing
 from benchmarks.queueing import queueing
 from benchmarks.rereading import rereading
@@ -32,6 +34,7 @@ from benchmarks.rotating import rotating
 from benchmarks.sealing import sealing
 from benchmarks.serving import serving
 from benchmarks.starting import starting
+from benchmarks.workers import workers
 from benchmarks.worlds import worlds
 from medmost.bootstrap import tune_gc
 from medmost.logging import configure
@@ -51,6 +54,9 @@ BENCHES: Mapping[tuple[str, ...], Callable[[Size, Wanted], Iterator[Row]]] = {
     ("booking",): booking,
     ("document",): documents,
     ("postgresql",): serving,
+    ("workers",): workers,
+    ("create", "migrate"): migrating,
+    ("growth",): growth,
     ("start",): starting,
     ("world",): worlds,
 }
@@ -89,10 +95,12 @@ def main() -> None:
     # Configure logging as the commands do, because an unconfigured logger is slower.
     configure(json=False)
     tune_gc()
-    size = msgspec.structs.replace(QUICK if args.quick else Size(), programs=args.programs)
+    # A smoke test starts a database server or a broker only for a benchmark that was selected by name.
+    services = bool(args.only) or not args.quick
+    size = msgspec.structs.replace(QUICK if args.quick else Size(), programs=args.programs, services=services)
     rows = run(args.only or "", size)
     if not rows:
-        parser.error(f"unknown benchmark {args.only}; row names start with {', '.join(groups)}")
+        parser.error(f"no results for {args.only}; row names start with {', '.join(groups)}")
     if args.json is not None:
         args.json.write_bytes(msgspec.json.format(msgspec.json.encode(rows), indent=1) + b"\n")
     Console().print(table(rows))

@@ -19,12 +19,11 @@ from pathlib import Path
 import msgspec
 from rich.table import Table
 
-from benchmarks.measure import Row
+from benchmarks.measure import SMALLER_IS_BETTER, Row
 
 ROOT = Path(__file__).parent.parent
-BY_COMMANDS = ("visible", "reread")
+BY_COMMANDS = ("visible", "reread", "create", "migrate")
 """Rows that need only the executables of a checkout. This checkout's code measures them for both."""
-SMALLER_IS_BETTER = ("s", "ms", "MB")
 LAUNCH_SCRIPT = """
 import gc, runpy
 gc.set_threshold(100_000, 10, 20)
@@ -91,7 +90,7 @@ def _measure(tree: Path, only: str) -> list[Row]:
     with tempfile.TemporaryDirectory(prefix="medmost-beside-") as folder:
         target = Path(folder) / "rows.json"
         arguments = ["--only", only] if only else []
-        if only in BY_COMMANDS:
+        if only.partition(".")[0] in BY_COMMANDS:
             arguments += ["--programs", str(tree / ".venv/bin")]
             tree = ROOT
         _run(tree, str(tree / ".venv/bin/python"), "-c", LAUNCH_SCRIPT, *arguments, "--json", str(target))
@@ -100,7 +99,8 @@ def _measure(tree: Path, only: str) -> list[Row]:
 
 def _compare(before: list[Row], now: list[Row]) -> Beside:
     previous, current = (statistics.median(row.value for row in rows) for rows in (before, now))
-    times = previous / current if now[0].unit in SMALLER_IS_BETTER else current / previous
+    dividend, divisor = (previous, current) if now[0].unit in SMALLER_IS_BETTER else (current, previous)
+    times = dividend / divisor if divisor else math.inf
     ceilings = [row.ceiling for row in now if row.ceiling is not None]
     return Beside(
         name=now[0].name,

@@ -5,6 +5,7 @@ Implementations are compared by running them alternately in one process and taki
 
 from __future__ import annotations
 
+import resource
 import statistics
 import sys
 import time
@@ -15,6 +16,7 @@ import msgspec
 
 PROGRAMS = Path(sys.executable).parent
 """The directory that contains the executables of this checkout."""
+SMALLER_IS_BETTER = ("s", "ms", "MB", "KB", "calls", "%")
 Wanted = Callable[[str], bool]
 """Returns whether a row was requested, so that a benchmark can skip the work for other rows."""
 
@@ -30,7 +32,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     value: float
     # Higher is better for "records/s", "PUT/s", "bodies/s", "objects/s" and "turns/s". Lower is better for
-    # "s", "ms" and "MB".
+    # the units in `SMALLER_IS_BETTER`.
     unit: str
     ceiling: float | None = None
     peer: float | None = None
@@ -52,6 +54,10 @@ class Size(msgspec.Struct, frozen=True, kw_only=True):
     starts: int = 3
     people: int = 50_000  # patients in a streamed synthetic data set
     pairs: int = 5_000_000  # pairs compared by an audit
+    slots: int = 10_000  # slots that a migration creates
+    patients: int = 2_000  # patients in a generated city, with ten records each
+    idle_seconds: float = 60
+    services: bool = True  # start the database servers and brokers whose URLs are not in the environment
     programs: Path = PROGRAMS  # the directory of `medmost`, for benchmarks that run its commands
 
 
@@ -68,7 +74,42 @@ QUICK = Size(
     starts=1,
     people=20,
     pairs=2_000,
+    slots=40,
+    patients=20,
+    idle_seconds=0.3,
 )
+
+
+class Usage(msgspec.Struct):
+    """The elapsed time, CPU time and API calls of one run of a program."""
+
+    seconds: float
+    cpu_seconds: float
+    calls: float | None = None
+
+    @classmethod
+    def median(cls, samples: Sequence[Usage]) -> Usage:
+        calls = [sample.calls for sample in samples if sample.calls is not None]
+        return cls(
+            statistics.median(sample.seconds for sample in samples),
+            statistics.median(sample.cpu_seconds for sample in samples),
+            statistics.median(calls) if calls else None,
+        )
+
+
+class Stopwatch:
+    """A timer of elapsed time, and of the CPU time of this process and its finished subprocesses."""
+
+    def __init__(self) -> None:
+        self._started_at, self._cpu_seconds = time.perf_counter(), _cpu_seconds()
+
+    def usage(self) -> Usage:
+        return Usage(time.perf_counter() - self._started_at, _cpu_seconds() - self._cpu_seconds)
+
+
+def _cpu_seconds() -> float:
+    children = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return time.process_time() + children.ru_utime + children.ru_stime
 
 
 def rates(name: str, unit: str, count: int, seconds: float, ceiling_seconds: float | None) -> Row:

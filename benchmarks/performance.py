@@ -1,4 +1,7 @@
-"""Measure the results for the Performance page and update it in both languages (`make performance`)."""
+"""Measure the results for the Performance page and update it in both languages (`make performance`).
+
+Each table is written as soon as it has been measured. Run this on an idle machine.
+"""
 
 from __future__ import annotations
 
@@ -6,115 +9,197 @@ import argparse
 import os
 import re
 import sys
-import time
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import date
 from pathlib import Path
 
+from benchmarks.__main__ import run
 from benchmarks.beside import Beside, beside
-from benchmarks.peers.__main__ import FOLDER, NUMBER, Taken, measured
+from benchmarks.measure import Row, Size, Usage
+from benchmarks.peers.__main__ import FOLDER, NUMBER, measure_copy, measure_unchanged
 from benchmarks.peers.install import Peers
+from benchmarks.workers import WORKERS
+from medmost.bootstrap import tune_gc
+from medmost.logging import configure
 
 DOCS = Path(__file__).parent.parent / "docs"
-RELEASE = "e23ecac"
-ROWS = {
-    "start.help": ("`medmost --help`", "`medmost --help`"),
-    "start.status": ("`medmost status`, сервис остановлен", "`medmost status`, service stopped"),
-    "absorb.fresh": ("Сохранение новых записей", "Store new records"),
-    "absorb.changed": ("Сохранение изменённых записей", "Store changed records"),
-    "absorb.unchanged": ("Пропуск записей без изменений", "Skip unchanged records"),
-    "deliver": ("Отправка по одной записи", "Send single-record writes"),
-}
-MEASURED = ("start", "absorb", "deliver")
-UNITS = {"s": ("с", "s"), "records/s": ("в секунду", "per second"), "PUT/s": ("в секунду", "per second")}
-PROGRAMS = {
-    "bare calls": ("Только HTTP-вызовы, по 64 одновременно", "HTTP calls only, 64 concurrent"),
-    "medmost sync": ("`medmost sync`: списки изменений", "`medmost sync`: lists of changes"),
-    "medmost audit": ("`medmost audit`: полное чтение", "`medmost audit`: full reread"),
-}
-HEADERS = {
-    "own": (
-        ("Операция", "Единица", "Без medmost", "medmost"),
-        ("Operation", "Unit", "Without medmost", "medmost"),
+LANGUAGES = ("ru", "en")
+BASELINE = "41c63307"
+Text = tuple[str, str]
+"""A text in Russian and in English."""
+Cell = Text | str | float | None
+Table = list[list[Cell]]
+"""The header and the rows of a table."""
+
+OPERATION = ("Операция", "Operation")
+OWN = {
+    "start.help": ("`medmost --help`, с", "`medmost --help`, s"),
+    "start.status": ("`medmost status`, сервис остановлен, с", "`medmost status`, service stopped, s"),
+    "absorb.fresh": ("Сохранение новых записей, в секунду", "Store new records, per second"),
+    "absorb.changed": ("Сохранение изменённых записей, в секунду", "Store changed records, per second"),
+    "absorb.unchanged": ("Пропуск записей без изменений, в секунду", "Skip unchanged records, per second"),
+    "deliver": ("Отправка по одной записи, в секунду", "Send single-record writes, per second"),
+    "booking.times": ("Список свободных талонов врача, с", "List a doctor's free slots, s"),
+    "booking.doctors": ("Список врачей поликлиники, с", "List a clinic's doctors, s"),
+    "document.gost": (
+        "Проверка документа размером 1 МБ с двумя подписями ГОСТ, с процессорного времени",
+        "Validate a 1 MB document with two GOST signatures, CPU seconds",
     ),
-    "copy": (("Программа", "Секунд", "Записей в секунду"), ("Program", "Seconds", "Records per second")),
-    "unchanged": (("Программа", "Секунд"), ("Program", "Seconds")),
 }
+MIGRATION = {
+    "create.calls": ("Создание талонов: вызовов API", "Create the slots: API calls"),
+    "create.cpu": ("Создание талонов: процессорное время, с", "Create the slots: CPU time, s"),
+    "migrate.cpu": (
+        "Миграция города: процессорное время на пару, мс",
+        "Migrate the city: CPU time per pair, ms",
+    ),
+    "migrate.storage": ("Миграция города: объём базы на пару, КБ", "Migrate the city: storage per pair, KB"),
+}
+GROWTH = {
+    "idle": ("Минута простоя", "Idle minute"),
+    "status": ("`status`", "`status`"),
+    "erase": ("Уничтожение данных пациента", "Erase a patient"),
+    "relink": ("Повторное подключение пациента", "Relink a patient"),
+}
+DATABASES = {"sqlite": "SQLite", "postgresql": "PostgreSQL"}
+PROGRAMS = {
+    "medmost": ("medmost, один вызов на запись", "medmost, one call per record"),
+    "medmost bulk": ("medmost, пакетный API (по умолчанию)", "medmost, bulk API (the default)"),
+    "bare calls": ("Только HTTP-вызовы", "HTTP calls only"),
+    "medmost sync": ("`medmost sync`", "`medmost sync`"),
+    "medmost sync, recent": ("`medmost sync` сразу после копирования", "`medmost sync` right after the copy"),
+    "medmost audit": ("`medmost audit`", "`medmost audit`"),
+}
+
+
+def own_table(rows: Sequence[Row]) -> Table:
+    header: list[Cell] = [OPERATION, ("Без medmost", "Without medmost"), "medmost"]
+    return [header, *([OWN[row.name], row.ceiling, row.value] for row in rows)]
+
+
+def migration_table(rows: Sequence[Beside]) -> Table:
+    header: list[Cell] = [OPERATION, f"`{BASELINE}`", ("Текущий код", "Current code"), ("Отношение", "Ratio")]
+    return [header, *([MIGRATION[row.name], row.before, row.now, row.now / row.before] for row in rows)]
+
+
+def growth_table(rows: Sequence[Row]) -> Table:
+    table: Table = [
+        [
+            OPERATION,
+            ("СУБД", "Database"),
+            ("Малая база, мс", "Small, ms"),
+            ("В 10 раз больше, мс", "10 times larger, ms"),
+            ("Отношение", "Ratio"),
+        ]
+    ]
+    for row in rows:
+        _, database, operation = row.name.split(".")
+        ratio = row.value / row.ceiling if row.ceiling else None
+        table.append([GROWTH[operation], DATABASES[database], row.ceiling, row.value, ratio])
+    return table
+
+
+def workers_table(rows: Sequence[Row]) -> Table:
+    values = {row.name: row.value for row in rows}
+    header: list[Cell] = [
+        ("Процессов", "Workers"),
+        ("Талонов в секунду", "Slots per second"),
+        ("Время под глобальной блокировкой, %", "Time under the global lock, %"),
+    ]
+    return [
+        header,
+        *([str(n), values[f"workers.{n}.creates"], values[f"workers.{n}.locked"]] for n in WORKERS),
+    ]
+
+
+def peers_table(results: Mapping[str, Usage]) -> Table:
+    table: Table = [
+        [
+            ("Программа", "Program"),
+            ("Общее время, с", "Elapsed time, s"),
+            ("Процессорное время, с", "CPU time, s"),
+            ("Вызовов API", "API calls"),
+        ]
+    ]
+    for name, usage in results.items():
+        calls = None if usage.calls is None else round(usage.calls)
+        table.append([PROGRAMS.get(name, name), usage.seconds, usage.cpu_seconds, calls])
+    return table
+
+
+def _rows(*groups: str) -> list[Row]:
+    return [row for group in groups for row in run(group, Size())]
+
+
+def _peers() -> Peers:
+    peers = Peers(FOLDER)
+    peers.install()
+    return peers
+
+
+TABLES: Mapping[str, Callable[[int], Table]] = {
+    "copy": lambda rounds: peers_table(measure_copy(_peers(), NUMBER, rounds)),
+    "unchanged": lambda _: peers_table(measure_unchanged(_peers(), NUMBER)),
+    "workers": lambda _: workers_table(_rows("workers")),
+    "own": lambda _: own_table(_rows("start", "absorb", "deliver", "booking", "document")),
+    "migration": lambda rounds: migration_table(beside(BASELINE, ("create", "migrate"), rounds)),
+    "growth": lambda _: growth_table(_rows("growth")),
+}
+"""The function that measures each table, by the name in the table's markers."""
+REPEATED = ("copy", "migration")
+"""The tables whose runs take so long that `--rounds` sets their number."""
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="make performance", description=__doc__)
-    parser.add_argument("--minutes", type=float, default=40, help="start no round that would exceed this")
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--only", choices=("own", "peers"), help="update only this group of tables")
+    parser.add_argument("--only", nargs="+", choices=list(TABLES), help="update only these tables")
+    parser.add_argument("--rounds", type=int, default=1, help=f"the runs for {' and '.join(REPEATED)}")
     args = parser.parse_args()
-    until = time.monotonic() + 60 * args.minutes
-    ru, en = _machine()
-    machine = f"{ru}; медиана, раундов не более {args.rounds}", f"{en}; median of up to {args.rounds} rounds"
-    if args.only != "own":
-        results = measured(Peers(FOLDER), NUMBER, args.rounds)
-        _write(
-            "copy",
-            machine,
-            [[_copy_row(row, lang) for row in results if row.job == "copy"] for lang in (0, 1)],
-        )
-        unchanged = [row for row in results if row.job == "unchanged"]
-        _write("unchanged", machine, [[_timing_row(row, lang) for row in unchanged] for lang in (0, 1)])
-    if args.only != "peers":
-        rows = [row for row in beside(RELEASE, MEASURED, args.rounds, until) if row.name in ROWS]
-        for row in rows:  # the page has no history, so report regressions here
-            print(f"{row.name}: {_format_number(row.times, 1)} times as fast as {RELEASE}")
-        _write("own", machine, [[_own_row(row, lang) for row in rows] for lang in (0, 1)])
+    configure(json=False)  # as in the commands, because an unconfigured logger is slower
+    tune_gc()
+    for name in args.only or TABLES:
+        table = TABLES[name](args.rounds)
+        write_table(name, table, caption(args.rounds if name in REPEATED else None))
 
 
-def _own_row(row: Beside, lang: int) -> list[str]:
-    unit = UNITS.get(row.unit, (row.unit, row.unit))[lang]
-    return [ROWS[row.name][lang], unit, _format_number(row.ceiling, lang), _format_number(row.now, lang)]
+def caption(runs: int | None = None) -> Text:
+    """Return the date, hardware and load average, and optionally the number of runs."""
+    model = re.search(r"model name\s*: (.+)", Path("/proc/cpuinfo").read_text())
+    name, cores = model[1].strip() if model else "CPU", os.cpu_count()
+    memory = round(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1024**3)
+    load, python = round(os.getloadavg()[1]), ".".join(map(str, sys.version_info[:3]))
+    day = date.today()  # noqa: DTZ011  # the local date is intended
+    ru = f"{day:%d.%m.%Y}, {name}, ядер {cores}, {memory} ГБ, Python {python}; средняя загрузка {load}"
+    en = f"{day:%Y-%m-%d}, {name}, {cores} cores, {memory} GB, Python {python}; load average {load}"
+    return (ru, en) if runs is None else (f"{ru}; запусков: {runs}", f"{en}; runs: {runs}")
 
 
-def _copy_row(row: Taken, lang: int) -> list[str]:
-    return [*_timing_row(row, lang), _format_number(NUMBER / row.seconds if row.seconds else None, lang)]
-
-
-def _timing_row(row: Taken, lang: int) -> list[str]:
-    return [PROGRAMS.get(row.program, (row.program, row.program))[lang], _format_number(row.seconds, lang)]
-
-
-def _format_number(value: float | None, lang: int) -> str:
-    if value is None:
+def _format_cell(cell: Cell, lang: int) -> str:
+    if cell is None:
         return "–"
-    text = f"{value:,.0f}" if value >= 100 else f"{value:.2f}"
+    if isinstance(cell, tuple | str):
+        return cell if isinstance(cell, str) else cell[lang]
+    if isinstance(cell, int) or cell >= 100 or not cell:
+        text = f"{cell:,.0f}"
+    else:
+        text = f"{cell:.{1 if cell >= 10 else 2 if cell >= 0.1 else 3}f}"
     return text if lang else text.replace(",", "\N{NO-BREAK SPACE}").replace(".", ",")
 
 
-def _machine() -> tuple[str, str]:
-    """Return the date, hardware and load average, in Russian and in English."""
-    info = Path("/proc/cpuinfo").read_text()
-    model = re.search(r"model name\s*: (.+)", info)
-    name, cores = model[1].strip() if model else "CPU", os.cpu_count()
-    memory = round(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1024**3)
-    load, python = os.getloadavg()[1], ".".join(map(str, sys.version_info[:3]))
-    day = date.today()  # noqa: DTZ011  # the local date is intended
-    ru = f"{day:%d.%m.%Y}, {name}, ядер {cores}, {memory} ГБ, Python {python}; средняя загрузка {load:.1f}"
-    en = f"{day:%Y-%m-%d}, {name}, {cores} cores, {memory} GB, Python {python}; load average {load:.1f}"
-    return ru.replace("-", "\N{NON-BREAKING HYPHEN}"), en
-
-
-def _write(name: str, machine: tuple[str, str], rows: Sequence[list[list[str]]]) -> None:
+def write_table(name: str, table: Table, note: Text, docs: Path = DOCS) -> None:
     """Replace the table between its markers on the Russian and English pages."""
-    for lang, folder in enumerate(("ru", "en")):
-        header = HEADERS[name][lang]
-        lines = [header, ["---", *["--:"] * (len(header) - 1)], *rows[lang]]
-        table = "\n".join(f"| {' | '.join(line)} |" for line in lines)
-        page = DOCS / folder / "performance.md"
+    for lang, folder in enumerate(LANGUAGES):
+        header, *rows = ([_format_cell(cell, lang) for cell in row] for row in table)
+        lines = [header, ["---", *["--:"] * (len(header) - 1)], *rows]
+        markdown = "\n".join(f"| {' | '.join(line)} |" for line in lines)
+        page = docs / folder / "performance.md"
         start, end = f"<!-- {name} -->", f"<!-- /{name} -->"
         before, _, rest = page.read_text(encoding="utf-8").partition(start)
         _, found, after = rest.partition(end)
         if not found:
             raise RuntimeError(f"{page} has no markers for the table {name}")
-        text = f"{before}{start}\n{table}\n\n{machine[lang]}\n{end}{after}"
-        page.write_text(text, encoding="utf-8")
-        print(f"{machine[lang]}\n{table}\n", flush=True)
+        page.write_text(f"{before}{start}\n{markdown}\n\n{note[lang]}\n{end}{after}", encoding="utf-8")
+        print(f"{markdown}\n{note[lang]}\n", flush=True)
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ from typing import Any
 import aio_pika
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 
-from benchmarks.measure import QUICK, Row, Size, Wanted, rates
+from benchmarks.measure import Row, Size, Wanted, rates
 from medmost.queue.contract import Queue, encode_messages
 from medmost.queue.kafka import MAX_MESSAGES_PER_BATCH, Kafka
 from medmost.queue.rabbitmq import PREFETCH, RabbitMQ
@@ -42,7 +42,7 @@ def queueing(size: Size, wanted: Wanted) -> Iterator[Row]:
         for name in BROKERS
         if any(wanted(f"queue.{name}.{operation}") for operation in ("publish", "consume"))
     ]
-    with addresses(names, start=size != QUICK) as urls:
+    with addresses(names, start=size.services) as urls:
         for name, url in urls.items():
             for row in asyncio.run(_measure(name, url, size)):
                 if wanted(row.name):

@@ -25,7 +25,7 @@ import psycopg
 from benchmarks.absorbing import changed_at_emias
 from benchmarks.bare_page import BarePage
 from benchmarks.flowing import Town, changed, delivered, town
-from benchmarks.measure import QUICK, Row, Size, Wanted, in_turns_async, rates
+from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.queueing import addresses
 from benchmarks.records import observations, policies
 from medmost.app import App
@@ -47,23 +47,23 @@ MAX_IN_FLIGHT = 64
 
 def serving(size: Size, wanted: Wanted) -> Iterator[Row]:
     """Yield `postgresql.absorb`, `postgresql.absorb.rows`, `postgresql.deliver` and `postgresql.workers`."""
-    with addresses(["postgresql"], start=size != QUICK) as urls:
+    with addresses(["postgresql"], start=size.services) as urls:
         if not urls:
             return
         if wanted("postgresql.absorb") or wanted("postgresql.absorb.rows"):
-            with _database(urls["postgresql"]) as url:
+            with temporary_database(urls["postgresql"]) as url:
                 yield from (row for row in asyncio.run(_measure_ingest(url, size)) if wanted(row.name))
         for name, benchmark in (
             ("postgresql.deliver", _measure_delivery),
             ("postgresql.workers", _measure_workers),
         ):
             if wanted(name):
-                with _database(urls["postgresql"]) as url:
+                with temporary_database(urls["postgresql"]) as url:
                     yield asyncio.run(benchmark(url, size))
 
 
 @contextmanager
-def _database(server: str) -> Iterator[str]:
+def temporary_database(server: str) -> Iterator[str]:
     name = f"bench_{token_hex(4)}"
     with psycopg.connect(server, autocommit=True) as connection:
         connection.execute(f"CREATE DATABASE {name}")
@@ -254,7 +254,7 @@ async def _rate(session: aiohttp.ClientSession, due: int) -> float:
         async with session.get(f"/stand/effects?after={after}") as response:
             return (await response.read()).count(b"\n")
 
-    before, samples = await count(0), [(0, 0.0)]
+    before, samples = await count(0), [(0, time.perf_counter())]
     for _ in range(3000):
         await asyncio.sleep(0.05)
         samples.append((await count(before), time.perf_counter()))
@@ -262,6 +262,7 @@ async def _rate(session: aiohttp.ClientSession, due: int) -> float:
             break
     else:
         raise RuntimeError(f"only {samples[-1][0]} of {due} deliveries were written")
-    first, started = next(sample for sample in samples if sample[0] >= due // 4)
+    # With few deliveries, one sample can cover both marks.
+    first, started = next((sample for sample in samples[:-1] if sample[0] >= due // 4), samples[-2])
     last, ended = samples[-1]
     return (last - first) / (ended - started)

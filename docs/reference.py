@@ -50,6 +50,7 @@ HEADERS = {
     "limits": {"en": ("Input", "Limit", "If exceeded"), "ru": ("Данные", "Предел", "При превышении")},
     "sizing": {"en": ("Insured people", "13 million", "146 million"),
                "ru": ("Застрахованных", "13 млн", "146 млн")},
+    "city": {"en": ("Measurement", "Result"), "ru": ("Показатель", "Результат")},
     "rights": {"en": ("Permission", "Roles"), "ru": ("Право", "Роли")},
 }  # fmt: skip
 LABELS = {
@@ -75,6 +76,45 @@ SIZING_ROWS = {
     ),
 }
 """The English and Russian labels of the estimates that the manual takes from deploy/sizing.py."""
+CITY_ROWS = {
+    "migration.pairs": ("Record pairs", "Пар записей"),
+    "setup.workers": ("medmost processes", "Процессов medmost"),
+    "setup.cores": ("CPU cores", "Ядер процессора"),
+    "migration.writes": ("Migration: records written", "Миграция: создано записей"),
+    "migration.seconds": ("Migration: elapsed time, s", "Миграция: общее время, с"),
+    "migration.cpu_ms_per_pair": (
+        "Migration: CPU time of medmost per pair, ms",
+        "Миграция: процессорное время medmost на пару, мс",
+    ),
+    "migration.database_cpu_ms_per_pair": (
+        "Migration: CPU time of PostgreSQL per pair, ms",
+        "Миграция: процессорное время PostgreSQL на пару, мс",
+    ),
+    "migration.peak_memory_mb": (
+        "Migration: peak memory per process, MB",
+        "Миграция: пиковая память процесса, МБ",
+    ),
+    "migration.kb_per_pair": ("Storage per pair, KB", "Объём базы на пару, КБ"),
+    "full_audit.seconds": ("Full audit: elapsed time, s", "Полная сверка: общее время, с"),
+    "full_audit.peak_memory_mb": (
+        "Full audit: peak memory per process, MB",
+        "Полная сверка: пиковая память процесса, МБ",
+    ),
+    "nightly_to_full.cpu_seconds": (
+        "Nightly audit as a share of a full audit: CPU time",
+        "Ночная сверка в долях от полной: процессорное время",
+    ),
+    "nightly_to_full.records_downloaded": (
+        "Nightly audit as a share of a full audit: records read",
+        "Ночная сверка в долях от полной: прочитано записей",
+    ),
+    "peak.changes_per_second": ("Peak traffic: changes per second", "Час пик: изменений в секунду"),
+    "peak.cpu_ms_per_change": (
+        "Peak traffic: CPU time per change, ms",
+        "Час пик: процессорное время на изменение, мс",
+    ),
+}
+"""The English and Russian labels of the results that the manual takes from deploy/city.json."""
 
 
 @cache
@@ -278,15 +318,25 @@ def sizing(lang: str) -> str:
     script = runpy.run_path(str(ROOT / "deploy/sizing.py"))
     assumptions = script["DEFAULT_ASSUMPTIONS"] | script["measured_costs"](script["RESULTS"])
     columns = [script["requirements"](people, assumptions) for people in (13e6, 146e6)]
-
-    def number(value: float) -> str:
-        return format_decimal(round(value, 2 if value < 10 else 0), locale=lang)
-
     rows = [
-        (labels[lang == "ru"], *(number(column[key]) for column in columns))
+        (labels[lang == "ru"], *(_number(column[key], lang) for column in columns))
         for key, labels in SIZING_ROWS.items()
     ]
     return table(HEADERS["sizing"][lang], rows)
+
+
+def city(lang: str) -> str:
+    """Return the stored results of `make city`."""
+    results = json.loads((ROOT / "deploy/city.json").read_text(encoding="utf-8"))
+    rows = []
+    for key, labels in CITY_ROWS.items():
+        phase, name = key.split(".")
+        rows.append((labels[lang == "ru"], _number(results[phase][name], lang)))
+    return table(HEADERS["city"][lang], rows)
+
+
+def _number(value: float, lang: str) -> str:
+    return format_decimal(round(value, 2 if value < 10 else 0), locale=lang)
 
 
 def catalog_problems() -> Iterator[str]:
@@ -309,5 +359,6 @@ TABLES = {
     "api": api,
     "limits": limits,
     "deployment": sizing,
+    "performance": city,
 }
 """The function that generates the marked part of each page, by page name."""

@@ -62,10 +62,13 @@ class Installation:
     webhook_secret: str
     environ: dict[str, str]
     console: str = ""
+    programs: Path = PROGRAMS
 
     def choose_console_port(self) -> None:
         """Choose the port immediately before the service starts, because a free port does not stay free."""
-        [port] = free_ports(1)
+        port, metrics_port = free_ports(2)
+        # Without its own port, a worker that starts first serves its metrics on the console's port.
+        self.environ["MEDMOST_METRICS__PORT"] = str(metrics_port)
         self.environ["MEDMOST_CONSOLE__PORT"], self.console = str(port), f"http://127.0.0.1:{port}"
 
     def log(self) -> str:
@@ -74,7 +77,7 @@ class Installation:
     def start(self, *arguments: str, stdout: Any = subprocess.DEVNULL) -> subprocess.Popen[bytes]:
         with (self.folder / "medmost.log").open("ab") as log:
             return subprocess.Popen(
-                [PROGRAMS / "medmost", *arguments], env=self.environ, stdout=stdout, stderr=log
+                [self.programs / "medmost", *arguments], env=self.environ, stdout=stdout, stderr=log
             )
 
     async def command(self, *arguments: str, codes: tuple[int, ...] = (0,)) -> Finished:

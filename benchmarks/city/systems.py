@@ -5,6 +5,7 @@ Nothing is validated or rate limited. A create is never rejected, so a duplicate
 
 from __future__ import annotations
 
+import asyncio
 import sqlite3
 import time
 from array import array
@@ -122,6 +123,7 @@ class System:
         self.calls: Counter[str] = Counter()
         self.writes: Counter[str] = Counter()
         self.listed = 0
+        self.latency_seconds = 0.0  # the response time of a write
         self.collections = {kind: Collection(folder, side, kind) for kind in mappings()}
         self._by_name = {mappings()[kind].kind.collection: item for kind, item in self.collections.items()}
         for kind in KINDS:
@@ -186,7 +188,7 @@ class System:
     async def _write(self, request: web.Request) -> web.Response:
         ref = request.match_info.get("id")
         doc = self._put(self._collection(request), orjson.loads(await request.read()), ref)
-        return _json(doc, 200 if ref else 201)
+        return await self._delayed(_json(doc, 200 if ref else 201))
 
     async def _write_batch(self, request: web.Request) -> web.Response:
         collection = self._collection(request)
@@ -198,7 +200,12 @@ class System:
             }
             for item in orjson.loads(await request.read())[asked]
         ]
-        return _json({answered: results})
+        return await self._delayed(_json({answered: results}))
+
+    async def _delayed(self, response: web.Response) -> web.Response:
+        if self.latency_seconds:
+            await asyncio.sleep(self.latency_seconds)
+        return response
 
     def _put(self, collection: Collection, doc: Doc, ref: str | None) -> Doc:
         self.writes[collection.kind] += 1

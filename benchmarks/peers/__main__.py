@@ -5,58 +5,54 @@ from __future__ import annotations
 import argparse
 import asyncio
 import os
-import statistics
 import sys
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path
 
-import msgspec
 from rich.console import Console
 from rich.table import Table
 
+from benchmarks.measure import Usage
 from benchmarks.peers import copying, unchanged
 from benchmarks.peers.install import Peers
 
 FOLDER = Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache").expanduser() / "medmost-peers"
-NUMBER = 1000
+NUMBER = 20_000
+UNCHANGED_ROUNDS = 3
+Results = dict[str, Usage]
 
 
-class Taken(msgspec.Struct, frozen=True):
-    """The median run time of a program. `seconds` is None if it failed; the error is printed to stderr."""
+def measure_copy(peers: Peers, number: int, rounds: int, names: Iterable[str] = copying.PROGRAMS) -> Results:
+    """Return the medians of each program. Every run gets a new simulator."""
 
-    job: str  # "copy" or "unchanged"
-    program: str
-    seconds: float | None
+    async def copy(name: str) -> Usage:
+        async with copying.town(number) as setup:
+            usage = await copying.measure(copying.PROGRAMS[name], setup, peers)
+        _log(f"{name}: {usage}")
+        return usage
 
-
-def measured(peers: Peers, number: int, rounds: int) -> list[Taken]:
-    """Install the programs and measure each of them on both jobs."""
-    peers.install()
-    return [*_measure_copy(peers, number, rounds), *_measure_unchanged(peers, number, rounds)]
-
-
-def _measure_copy(peers: Peers, number: int, rounds: int) -> list[Taken]:
-    times: dict[str, list[float]] = {name: [] for name in copying.PROGRAMS}
-    for round_number in range(rounds):
-        _log(f"copying, round {round_number + 1} of {rounds}")
-        for name, program in copying.PROGRAMS.items():
-            try:
-                times[name].append(asyncio.run(copying.seconds(program, peers, number)))
-            except RuntimeError as error:
-                _log(f"{name}: {error}")
-    return [
-        Taken("copy", name, statistics.median(samples) if samples else None)
-        for name, samples in times.items()
-    ]
+    samples: dict[str, list[Usage]] = {name: [] for name in names}
+    for _ in range(rounds):
+        for name, usages in samples.items():
+            usages.append(asyncio.run(copy(name)))
+    return {name: Usage.median(usages) for name, usages in samples.items()}
 
 
-def _measure_unchanged(peers: Peers, number: int, rounds: int) -> list[Taken]:
+def measure_unchanged(peers: Peers, number: int, rounds: int = UNCHANGED_ROUNDS) -> Results:
+    """Return the medians of each program for a synchronization without changes."""
+
+    async def with_medmost() -> Results:
+        async with copying.town(number) as setup:
+            await copying.measure(copying.medmost_bulk, setup, peers)
+            return await unchanged.medmost(setup, rounds)
+
     _log("synchronizing without changes")
-    times = asyncio.run(unchanged.medmost(peers, number, rounds))
+    results = asyncio.run(with_medmost())
     for name, prepare in (("vdirsyncer", unchanged.vdirsyncer), ("rclone bisync", unchanged.rclone)):
         with tempfile.TemporaryDirectory(prefix="medmost-peers-") as folder:
-            times[name] = unchanged.median(prepare(Path(folder), peers, number), rounds)
-    return [Taken("unchanged", name, seconds) for name, seconds in times.items()]
+            results[name] = unchanged.median(prepare(Path(folder), peers, number), rounds)
+    return results
 
 
 def _log(text: str) -> None:
@@ -65,13 +61,22 @@ def _log(text: str) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="make bench-peers", description=__doc__)
-    parser.add_argument("--number", type=int, default=NUMBER, help="records; at most 1000 (one EMIAS page)")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--number", type=int, default=NUMBER, help="the number of records")
+    parser.add_argument("--rounds", type=int, default=1, help="the number of copies by each program")
+    parser.add_argument("--only", nargs="+", choices=[*copying.PROGRAMS, "unchanged"], help="what to measure")
     parser.add_argument("--folder", type=Path, default=FOLDER, help="installation directory for the programs")
     args = parser.parse_args()
-    table = Table("job", "program", "seconds")
-    for row in measured(Peers(args.folder), args.number, args.rounds):
-        table.add_row(row.job, row.program, "failed" if row.seconds is None else f"{row.seconds:.2f}")
+    peers, selected = Peers(args.folder), args.only or [*copying.PROGRAMS, "unchanged"]
+    peers.install()
+    names = [name for name in selected if name in copying.PROGRAMS]
+    jobs = {"copy": measure_copy(peers, args.number, args.rounds, names)}
+    if "unchanged" in selected:
+        jobs["unchanged"] = measure_unchanged(peers, args.number)
+    table = Table("job", "program", "seconds", "CPU seconds", "API calls")
+    for job, results in jobs.items():
+        for name, usage in results.items():
+            calls = "–" if usage.calls is None else f"{usage.calls:,.0f}"
+            table.add_row(job, name, f"{usage.seconds:.2f}", f"{usage.cpu_seconds:.2f}", calls)
     Console().print(table)
 
 

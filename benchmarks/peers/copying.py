@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import shlex
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from importlib.resources import files
 from pathlib import Path
 from typing import Any
 
 import orjson
+import yaml
 
+from benchmarks.measure import Stopwatch, Usage
 from benchmarks.peers.install import Peers
 from benchmarks.stand import Bare, Stand, bare, stand
 from medmost.domain.record import Side
@@ -24,6 +27,10 @@ from medmost.domain.record import Side
 JOBS = Path(__file__).parent / "jobs"
 AT_EMIAS, AT_GOSUSLUGI = "/api/v1/slots", "/api/exchange/v1/slots"
 STATUS = {"FREE": "Свободно", "BUSY": "Занято", "CLOSED": "Закрыто"}
+SYSTEM_FILE = "systems/gosuslugi.yaml"
+IN_FLIGHT = 32
+"""The number of concurrent writes that medmost sends by default."""
+DLT_THREADS = 20
 TIMEOUT_SECONDS = 600.0
 """The time after which a program is considered to hang."""
 
@@ -38,6 +45,7 @@ class Town:
     stand: Stand
     folder: Path
     clients: dict[Side, Bare]
+    number: int
     job: dict[str, Any]
 
     @property
@@ -60,24 +68,42 @@ async def town(number: int) -> AsyncIterator[Town]:
                 side: await stack.enter_async_context(bare(config, side, simulator.urls[side]))
                 for side in Side
             }
+            _disable_bulk_api(Path(folder))
             run_medmost(simulator, "sync")
-            yield Town(simulator, Path(folder), clients, await _create_slots(clients, number))
+            yield Town(simulator, Path(folder), clients, number, await _create_slots(clients, number))
 
 
-async def seconds(program: Program, peers: Peers, number: int) -> float:
-    """Return the time that a program takes to copy `number` slots.
+def _disable_bulk_api(folder: Path) -> None:
+    definition = yaml.safe_load((files("medmost") / SYSTEM_FILE).read_text(encoding="utf-8"))
+    del definition["bulk"]
+    (folder / SYSTEM_FILE).parent.mkdir(exist_ok=True)
+    (folder / SYSTEM_FILE).write_text(yaml.safe_dump(definition, allow_unicode=True), encoding="utf-8")
+
+
+async def measure(program: Program, setup: Town, peers: Peers) -> Usage:
+    """Return the resources that a program uses to copy the new slots.
 
     Raise `RuntimeError` if it creates a different number.
     """
-    async with town(number) as setup:
-        before = await _count(setup.clients[Side.GOSUSLUGI])
-        started = time.perf_counter()
-        await program(setup, peers)
-        elapsed = time.perf_counter() - started
-        created = await _count(setup.clients[Side.GOSUSLUGI]) - before
-    if created != number:
-        raise RuntimeError(f"{program.__name__} created {created} of {number} slots")
-    return elapsed
+    slots, calls = await _count(setup.clients[Side.GOSUSLUGI]), await count_calls(setup)
+    stopwatch = Stopwatch()
+    await program(setup, peers)
+    usage = stopwatch.usage()
+    usage.calls = await count_calls(setup) - calls
+    created = await _count(setup.clients[Side.GOSUSLUGI]) - slots
+    if created != setup.number:
+        raise RuntimeError(f"{program.__name__} created {created} of {setup.number} slots")
+    return usage
+
+
+async def count_calls(setup: Town) -> int:
+    """Return the number of API requests that both systems have received."""
+    total = 0
+    for client in setup.clients.values():
+        async with client.session.get("/stand/calls") as response:
+            rows = orjson.loads(await response.read())["calls"]
+        total += sum(row["count"] for row in rows if not row["path"].startswith("/stand/"))
+    return total
 
 
 async def _create_slots(clients: dict[Side, Bare], number: int) -> dict[str, Any]:
@@ -121,37 +147,53 @@ async def _count(client: Bare) -> int:
 
 # ---------------------------------------------------------------- the programs
 async def bare_calls(setup: Town, _: Peers) -> None:
-    """Copy the slots with 64 concurrent requests and no other work. This is the ceiling."""
+    """Copy the slots with concurrent requests and no other work. This is the ceiling."""
     source, target = setup.clients[Side.EMIAS].session, setup.clients[Side.GOSUSLUGI].session
-    async with source.get(setup.job["source"]) as response:
-        slots = orjson.loads(await response.read())["items"]
-    semaphore = asyncio.Semaphore(64)
+    slots: list[dict[str, Any]] = []
+    parameters: dict[str, str] = {}
+    while True:
+        async with source.get(setup.job["source"], params=parameters) as response:
+            page = orjson.loads(await response.read())
+        slots += page["items"]
+        if not page.get("nextPageToken"):
+            break
+        parameters = {"pageToken": page["nextPageToken"]}
+    pending = iter(slots)
 
-    async def write(slot: dict[str, Any]) -> None:
-        start, end = (datetime.fromisoformat(slot[name]) for name in ("startTime", "endTime"))
-        record = {
-            "Расписание": slot["scheduleId"],
-            "Начало": f"{start:%d.%m.%Y %H:%M}",
-            "Окончание": f"{end:%d.%m.%Y %H:%M}",
-            "Состояние": STATUS[slot["status"]],
-            "Вид приёма": slot["receptionType"]["code"],
-        }
-        async with semaphore, target.post(setup.job["target"], json=record) as response:
-            response.raise_for_status()
+    async def write() -> None:
+        for slot in pending:
+            start, end = (datetime.fromisoformat(slot[name]) for name in ("startTime", "endTime"))
+            record = {
+                "Расписание": slot["scheduleId"],
+                "Начало": f"{start:%d.%m.%Y %H:%M}",
+                "Окончание": f"{end:%d.%m.%Y %H:%M}",
+                "Состояние": STATUS[slot["status"]],
+                "Вид приёма": slot["receptionType"]["code"],
+            }
+            async with target.post(setup.job["target"], json=record) as response:
+                response.raise_for_status()
+                await response.read()  # otherwise, the connection is not reused
 
-    await asyncio.gather(*(write(slot) for slot in slots))
+    await asyncio.gather(*(write() for _ in range(IN_FLIGHT)))
 
 
 async def medmost(setup: Town, _: Peers) -> None:
+    """Copy the slots with one request each, as the other programs do."""
+    run_medmost(setup.stand, "sync", "--kind", "slot")
+
+
+async def medmost_bulk(setup: Town, _: Peers) -> None:
+    """Copy the slots with the built-in system definition, which uses the bulk API."""
+    (setup.folder / SYSTEM_FILE).unlink()
     run_medmost(setup.stand, "sync", "--kind", "slot")
 
 
 async def dlt(setup: Town, peers: Peers) -> None:
     script = JOBS / "dlt_copy.py"
-    # Split the data into as many files as dlt can load concurrently.
+    # Split the data into as many files as dlt loads concurrently.
     peers.environ |= {
-        "DATA_WRITER__FILE_MAX_ITEMS": "50",
-        "LOAD__WORKERS": "20",
+        "DATA_WRITER__FILE_MAX_ITEMS": str(math.ceil(setup.number / DLT_THREADS)),
+        "LOAD__WORKERS": str(DLT_THREADS),
         "DLT_DATA_DIR": str(setup.folder),
     }
     peers.run(peers.python("dlt", script, str(setup.job_file), str(setup.folder / "dlt")), cwd=setup.folder)
@@ -166,8 +208,8 @@ async def singer(setup: Town, peers: Peers) -> None:
 
 async def openfn(setup: Town, peers: Peers) -> None:
     modules = str(peers.folder / "openfn/node_modules")
-    files = [str(JOBS / "openfn_run.mjs"), modules, str(JOBS / "openfn_copy.js"), str(setup.job_file)]
-    peers.run(["node", "--no-warnings", "--experimental-vm-modules", *files], cwd=setup.folder)
+    paths = [str(JOBS / "openfn_run.mjs"), modules, str(JOBS / "openfn_copy.js"), str(setup.job_file)]
+    peers.run(["node", "--no-warnings", "--experimental-vm-modules", *paths], cwd=setup.folder)
 
 
 async def node_red(setup: Town, peers: Peers) -> None:
@@ -204,9 +246,9 @@ async def node_red(setup: Town, peers: Peers) -> None:
         await process.wait()
 
 
-def run_medmost(simulator: Stand, *arguments: str) -> None:
+def run_medmost(simulator: Stand, *arguments: str, **settings: str) -> None:
     command = [sys.executable, "-m", "medmost", *arguments]
-    environ = simulator.environ(PYTHONDONTWRITEBYTECODE="")
+    environ = simulator.environ(PYTHONDONTWRITEBYTECODE="", **settings)
     result = subprocess.run(
         command, env=environ, capture_output=True, text=True, check=False, timeout=TIMEOUT_SECONDS
     )
@@ -216,6 +258,7 @@ def run_medmost(simulator: Stand, *arguments: str) -> None:
 
 PROGRAMS: dict[str, Program] = {
     "medmost": medmost,
+    "medmost bulk": medmost_bulk,
     "dlt": dlt,
     "Singer SDK": singer,
     "OpenFn": openfn,

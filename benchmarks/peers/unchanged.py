@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-import statistics
-import time
+import asyncio
+import shutil
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from benchmarks.peers.copying import bare_calls, run_medmost, town
+from benchmarks.measure import Stopwatch, Usage
+from benchmarks.peers.copying import Town, count_calls, run_medmost
 from benchmarks.peers.install import Peers
+from medmost.domain.record import Side
 
+SHORT_OVERLAP_SECONDS = 1
 CARD = "BEGIN:VCARD\r\nVERSION:3.0\r\nUID:{0}\r\nFN:Record {0}\r\nN:Record;{0};;;\r\nEND:VCARD\r\n"
 VDIRSYNCER = """
 [general]
@@ -54,30 +57,43 @@ def rclone(folder: Path, peers: Peers, number: int) -> Callable[[], object]:
     return lambda: peers.run(command)
 
 
-async def medmost(peers: Peers, number: int, rounds: int) -> dict[str, float]:
-    """Return the median seconds of polling the change lists, and of an audit that reads all records."""
-    async with town(number) as setup:
-        await bare_calls(setup, peers)  # copy the new slots, so that both systems have them
-        run_medmost(setup.stand, "sync")
-        commands = {"medmost sync": ("sync", "--kind", "slot"), "medmost audit": ("audit", "--kind", "slot")}
-        return {
-            name: median(partial(run_medmost, setup.stand, *arguments), rounds)
-            for name, arguments in commands.items()
-        }
+async def medmost(setup: Town, rounds: int) -> dict[str, Usage]:
+    """Measure polling cycles and an audit after the new slots were copied.
+
+    A cycle lists the records that changed within the overlap of the previous one. With the default overlap,
+    these are all slots, because they were just created. A short overlap gives the cycle that follows later.
+    """
+    short = {f"MEDMOST_SYSTEMS__{side.name}__OVERLAP": str(SHORT_OVERLAP_SECONDS) for side in Side}
+    sync = partial(run_medmost, setup.stand, "sync", "--kind", "slot")
+    audit = partial(run_medmost, setup.stand, "audit", "--kind", "slot")
+
+    async def measure(command: Callable[[], object]) -> Usage:
+        calls = await count_calls(setup)
+        usage = median(command, rounds)
+        usage.calls = (await count_calls(setup) - calls) / rounds
+        return usage
+
+    sync()  # reads the copies back
+    results = {"medmost sync, recent": await measure(sync), "medmost audit": await measure(audit)}
+    await asyncio.sleep(2 * SHORT_OVERLAP_SECONDS)
+    sync(**short)  # moves the cursors past the slots
+    return {"medmost sync": await measure(partial(sync, **short)), **results}
 
 
-def median(action: Callable[[], object], rounds: int) -> float:
-    return statistics.median(_seconds(action) for _ in range(rounds))
+def median(action: Callable[[], object], rounds: int) -> Usage:
+    return Usage.median([_usage(action) for _ in range(rounds)])
 
 
 def _fill(folder: Path, number: int) -> None:
     for name in ("one", "other"):
         (folder / name).mkdir(parents=True)
     for record in range(number):
-        (folder / "one" / f"{record}.vcf").write_text(CARD.format(record))
+        card = folder / "one" / f"{record}.vcf"
+        card.write_text(CARD.format(record))
+        shutil.copy2(card, folder / "other")
 
 
-def _seconds(action: Callable[[], object]) -> float:
-    started = time.perf_counter()
+def _usage(action: Callable[[], object]) -> Usage:
+    stopwatch = Stopwatch()
     action()
-    return time.perf_counter() - started
+    return stopwatch.usage()

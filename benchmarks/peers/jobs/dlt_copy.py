@@ -16,23 +16,37 @@ def format_time(text):
     return datetime.fromisoformat(text).strftime("%d.%m.%Y %H:%M")
 
 
+def pages():
+    parameters = {}
+    while True:
+        response = requests.get(JOB["source"], parameters, headers=JOB["source_headers"], timeout=60)
+        response.raise_for_status()
+        page = response.json()
+        yield page["items"]
+        if not page.get("nextPageToken"):
+            return
+        parameters = {"pageToken": page["nextPageToken"]}
+
+
 @dlt.resource(name="slots")
 def slots():
-    response = requests.get(JOB["source"], headers=JOB["source_headers"], timeout=60)
-    response.raise_for_status()
-    for slot in response.json()["items"]:
-        yield {
-            "Расписание": slot["scheduleId"],
-            "Начало": format_time(slot["startTime"]),
-            "Окончание": format_time(slot["endTime"]),
-            "Состояние": STATUS[slot["status"]],
-            "Вид приёма": slot["receptionType"]["code"],
-        }
+    for page in pages():
+        yield [
+            {
+                "Расписание": slot["scheduleId"],
+                "Начало": format_time(slot["startTime"]),
+                "Окончание": format_time(slot["endTime"]),
+                "Состояние": STATUS[slot["status"]],
+                "Вид приёма": slot["receptionType"]["code"],
+            }
+            for slot in page
+        ]
 
 
-@dlt.destination(batch_size=50, loader_file_format="typed-jsonl", naming_convention="direct")
+@dlt.destination(batch_size=1000, loader_file_format="typed-jsonl", naming_convention="direct")
 def gosuslugi(items, _table):
     with requests.Session() as session:
+        session.trust_env = False  # skips the lookup of proxy settings for each request
         session.headers.update(JOB["target_headers"])
         for item in items:
             session.post(JOB["target"], json=item, timeout=60).raise_for_status()

@@ -2,6 +2,7 @@
 
 from singer_sdk import Tap
 from singer_sdk import typing as th
+from singer_sdk.pagination import JSONPathPaginator
 from singer_sdk.streams import RESTStream
 
 SCHEMA = th.PropertiesList(
@@ -28,6 +29,12 @@ class Slots(RESTStream):
     @property
     def http_headers(self):
         return self.config["source_headers"]
+
+    def get_new_paginator(self):
+        return JSONPathPaginator("$.nextPageToken")
+
+    def get_url_params(self, context, next_page_token):  # noqa: ARG002  # the SDK defines the signature
+        return {"pageToken": next_page_token} if next_page_token else {}
 
 
 class TapSlots(Tap):

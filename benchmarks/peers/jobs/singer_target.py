@@ -18,6 +18,7 @@ class Gosuslugi(RecordSink):
     def __init__(self, *args, **kwargs):
         super().__init__(*args, **kwargs)
         self.session = requests.Session()
+        self.session.trust_env = False  # skips the lookup of proxy settings for each request
         self.session.headers.update(self.config["target_headers"])
 
     def process_record(self, record, context):  # noqa: ARG002  # the SDK defines the signature

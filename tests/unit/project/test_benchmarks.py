@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import re
 import secrets
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -23,28 +25,57 @@ ROWS = {f"mapping.read.{kind}" for kind in KINDS} | {
     "start.help",
     "start.status", "world.stream", "world.memory", "compare", "compare.memory",
     "booking.times", "booking.doctors", "rotate.clock", "rotate.processor", "visible",
-    "reread", "document.gost",
+    "reread", "document.gost", "large.changed", "large.claim", "large.memory",
+    "create.calls", "create.cpu", "migrate.cpu", "migrate.storage",
+    "growth.sqlite.idle", "growth.sqlite.status", "growth.sqlite.erase", "growth.sqlite.relink",
 }  # fmt: skip
+UNITS = {"records/s", "bodies/s", "PUT/s", "objects/s", "turns/s", "s", "ms", "MB", "KB", "calls", "%"}
+MAY_BE_ZERO = ("growth.sqlite.idle", "workers.2.locked")
+TIMEOUT_SECONDS = 600
+
+
+def smoke_test(folder: Path, *arguments: str) -> set[str]:
+    """Run benchmarks without the servers of this test run, check their rows and return the row names."""
+    file = folder / "rows.json"
+    command = [sys.executable, "-m", "benchmarks", "--quick", "--json", str(file), *arguments]
+    environ = {
+        name: value for name, value in os.environ.items() if not re.fullmatch(r"MEDMOST_\w+_URL", name)
+    }
+    result = subprocess.run(
+        command,
+        cwd=ROOT,
+        env=environ | {"COLUMNS": "120"},
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_SECONDS,
+        check=False,
+    )
+    assert result.returncode == 0, result.stderr
+    rows = orjson.loads(file.read_bytes())
+    for row in rows:
+        assert set(row) == ROW_KEYS
+        assert row["value"] > 0 or (row["value"] == 0 and row["name"] in MAY_BE_ZERO), row
+        assert row["unit"] in UNITS
+        assert (row["ceiling"] is None and row["peer"] is None) == (row["ratio"] is None)
+        assert row["name"] in result.stdout
+    return {row["name"] for row in rows}
 
 
 @pytest.mark.slow
 @pytest.mark.full
 def test_each_benchmark_produces_complete_rows(tmp_path: Path) -> None:
-    file = tmp_path / "rows.json"
-    command = [sys.executable, "-m", "benchmarks", "--quick", "--json", str(file)]
-    environ = {**os.environ, "COLUMNS": "120"}
-    result = subprocess.run(
-        command, cwd=ROOT, env=environ, capture_output=True, text=True, timeout=120, check=False
-    )
-    assert result.returncode == 0, result.stderr
-    rows = orjson.loads(file.read_bytes())
-    assert [row["name"] for row in rows if set(row) != ROW_KEYS] == []
-    assert {row["name"] for row in rows} == ROWS
-    for row in rows:
-        assert row["value"] > 0
-        assert row["unit"] in ("records/s", "bodies/s", "PUT/s", "objects/s", "turns/s", "s", "MB")
-        assert (row["ceiling"] is None and row["peer"] is None) == (row["ratio"] is None)
-        assert row["name"] in result.stdout
+    assert smoke_test(tmp_path) == ROWS
+
+
+@pytest.mark.slow
+@pytest.mark.full
+@pytest.mark.usefixtures("fresh_postgresql")  # skips the test if PostgreSQL is not installed
+@pytest.mark.parametrize(
+    ("group", "rows"),
+    [("postgresql", ("absorb", "absorb.rows", "deliver", "workers")), ("workers.2", ("creates", "locked"))],
+)
+def test_selected_benchmark_starts_its_own_server(tmp_path: Path, group: str, rows: tuple[str, ...]) -> None:
+    assert smoke_test(tmp_path, "--only", group) == {f"{group}.{row}" for row in rows}
 
 
 @pytest.mark.slow
@@ -63,7 +94,9 @@ def test_city_produces_the_results_that_the_sizing_needs(tmp_path: Path) -> None
         "--json",
         str(file),
     ]
-    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False)
+    result = subprocess.run(
+        command, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
+    )
     assert result.returncode == 0, result.stderr
     assert orjson.loads(file.read_bytes())["migration"]["slots_created"] == 200
     assert sizing("--results", str(file))["first migration, hours"] > 0
@@ -113,6 +146,24 @@ def test_unknown_benchmark_is_a_usage_error(
         run_benchmarks(monkeypatch, "--only", "nothing")
     assert caught.value.code == 2
     assert "mapping" in capsys.readouterr().err
+
+
+def test_every_measured_table_is_written_in_both_languages(tmp_path: Path) -> None:
+    from benchmarks import performance  # slow to import
+
+    for lang in performance.LANGUAGES:
+        (tmp_path / lang).mkdir()
+        shutil.copy(ROOT / "docs" / lang / "performance.md", tmp_path / lang)
+    for name in performance.TABLES:
+        table: performance.Table = [[("имя", "name"), name, "", ""], [20_020, 1234.5, 0.256, None]]
+        performance.write_table(name, table, ("подпись", "caption"), tmp_path)
+    for lang, expected in (
+        ("ru", "| 20\xa0020 | 1\xa0234 | 0,26 | – |\n\nподпись\n"),
+        ("en", "| 20,020 | 1,234 | 0.26 | – |\n\ncaption\n"),
+    ):
+        assert (tmp_path / lang / "performance.md").read_text("utf-8").count(expected) == len(
+            performance.TABLES
+        )
 
 
 def test_audit_reports_exactly_the_planted_differences() -> None:

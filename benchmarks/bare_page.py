@@ -59,7 +59,9 @@ class BarePage:
             }
         )
         with self._connection.transaction():
-            query = "SELECT * FROM bare_pair WHERE id = ANY(%s) ORDER BY id FOR UPDATE"
+            query = (
+                f"SELECT {', '.join(COLUMN_INDEX)} FROM bare_pair WHERE id = ANY(%s) ORDER BY id FOR UPDATE"
+            )
             rows = self._connection.execute(query, (list(ids),), binary=True).fetchall()
             self._connection.execute(
                 "SELECT * FROM bare_delivery WHERE pair = ANY(%s)", (list(ids),)
@@ -86,6 +88,7 @@ class BarePage:
                 [""] * count,
                 [""] * count,
                 [None] * count,
+                [""] * count,
             ]
             self._connection.execute(_upsert_sql("delivery"), deliveries, binary=True)
             journal_row = ("bare", self._round, 0.0, entry, b"x" * 32)

@@ -37,7 +37,6 @@ def _pair(number: int, fields: dict[str, object]) -> Pair:
             ref=str(number),
             version=1,
             presence="here",
-            doc={},
             now=deepcopy(fields),
             settled=deepcopy(fields),
         )

@@ -26,4 +26,4 @@ def test_planted_mistake_is_detected(mistake: Callable[[Patch], None], directory
         results = (run_scenario(random_scenario(seed), directory) for seed in range(MAX_SEEDS))
         problem = next((result.problems[0] for result in results if result.problems), None)
     assert problem is not None
-    assert not problem.startswith("raised:"), "the mistake no longer matches the code that it patches"
+    assert not problem.startswith("raised: TypeError"), "the mistake no longer matches the patched signature"

@@ -109,11 +109,6 @@ pgettext = _MESSAGES.pgettext
 ngettext = _MESSAGES.ngettext
 
 
-def gettext_noop(message: str) -> str:
-    """Mark a message for extraction without translating it."""
-    return message
-
-
 def verbatim(text: str) -> Message:
     """Return a message that is the same in both languages, such as a name or a layout of placeholders."""
     return Message(text, text)

@@ -744,7 +744,7 @@ V15.2.2:
   en: Exports and lists are limited in size, and pages remain fast with many records.
   tests:
     - e2e/console/test_export_limit.py::test_truncated_export_is_marked
-    - e2e/console/test_console_speed.py::test_every_page_is_fast_with_many_pairs
+    - e2e/console/test_console_speed.py::test_no_page_does_work_for_every_pair
 V15.2.3:
   ru: В [промышленную установку](deployment.md) не входят стенд, демонстрация и их зависимости.
   en: A [production installation](deployment.md) excludes the simulator, the demo and their dependencies.

@@ -123,8 +123,13 @@ class Phases:
             async with aiohttp.ClientSession() as session:
                 await _until(lambda: self._is_ready(session, self._service[0]), "medmost did not start")
             await self._city.command("sync")  # waits for the first polling cycle, which is not idle time
+            await _until(self._has_checked_new_links, "the imported links were not checked")
             await self._city.command("audit", "--kind", "organization")  # loads the audit's libraries
             yield
+
+    async def _has_checked_new_links(self) -> bool:
+        """The service checks each new link once for records to read. That is not idle time either."""
+        return not self._query("SELECT COUNT(*) FROM (SELECT 1 FROM link WHERE unread = 1 LIMIT 1) AS link")[0]
 
     def _used_seconds(self) -> float:
         """Return the CPU time of the service and the database so far."""

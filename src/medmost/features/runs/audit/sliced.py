@@ -16,6 +16,7 @@ from typing import Final
 import msgspec
 
 from medmost.app import App
+from medmost.config.validation import MIN_AUDIT_MEMORY_MB
 from medmost.domain.errors import Transient
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import PairState
@@ -42,13 +43,21 @@ MAX_SMALL_KIND_PAIRS = 1_000
 RESUME_WITHIN_SECONDS: Final = 12 * 3600.0
 """How long after its last progress an interrupted audit is resumed instead of being started again."""
 RESULTS_PER_READ: Final = 100
+BASE_MEMORY_MB, PAIRS_PER_MB = 32, 10_000
+"""A full audit needs a base amount of memory in megabytes, plus more for each pair."""
 
 
 async def audit_in_full(
-    app: App, kinds: Sequence[str], progress: Progress, max_memory_mb: int | None = None
+    app: App, kinds: Sequence[str], progress: Progress, min_memory_mb: int = MIN_AUDIT_MEMORY_MB
 ) -> AuditReport:
-    """Compare all records of these kinds in this process. `max_memory_mb` can lower the memory limit."""
+    """Compare all records of these kinds in this process.
+
+    DuckDB fills whatever memory it is given, so its limit grows with the number of pairs, from
+    `min_memory_mb` up to the `audit.memory` setting.
+    """
     started_at = app.context.clock.now()
+    pair_count = await app.database.read(lambda tx: counts.count(tx, "pair", list(PairState)))
+    needed_mb = max(min_memory_mb, BASE_MEMORY_MB + pair_count // PAIRS_PER_MB)
     report = await audit(
         app.context,
         app.database,
@@ -56,7 +65,7 @@ async def audit_in_full(
         kinds,
         progress,
         mapping=app.mapping_hash,
-        memory=min(app.config.audit.memory, max_memory_mb or app.config.audit.memory),
+        memory=min(app.config.audit.memory, needed_mb),
         notes=app.config.folder / DIGEST_CACHE_FILE,
     )
 

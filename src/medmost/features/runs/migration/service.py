@@ -29,7 +29,6 @@ from medmost.features.runs.migration.report import write_plan
 from medmost.features.runs.migration.slices import read_list
 from medmost.features.runs.progress import RunTracker, hold_run_lease, send_notifications, track_run
 from medmost.features.runs.schemas import ComparedKinds, Migrate, Migrated, PlannedMigration
-from medmost.features.status.schemas import Status
 from medmost.features.status.service import deliver_all
 from medmost.files.access import make_directory
 from medmost.operations.progress import Progress
@@ -40,8 +39,6 @@ from medmost.sync.inbound.poll import PollResult
 BACKUPS = "backups"
 DELIVERY_INTERVAL_SECONDS = 0.5
 """The interval between checks for due deliveries while the systems are being read."""
-MIN_MEMORY_MB, PAIRS_PER_MB = 32, 10_000
-"""The final audit's memory limit is a base amount in megabytes, plus more for each pair."""
 
 
 async def migrate(app: App, request: Migrate, progress: Progress) -> Migrated | PlannedMigration:
@@ -77,7 +74,7 @@ async def _run_migration(app: App, kinds: list[str], request: Migrate, progress:
             backup=run.summary["backup"],
         )
         if request.compare:
-            result.compared = await _final_audit(app, kinds, result.status, run)
+            result.compared = await _final_audit(app, kinds, run)
         run.summary |= _summary(result)
         fields = msgspec.to_builtins(result)
         run.report = {
@@ -218,7 +215,7 @@ async def _delivering(app: App) -> AsyncIterator[None]:
 
 
 # ---------------------------------------------------------------- verification
-async def _final_audit(app: App, kinds: list[str], status: Status, run: RunTracker) -> ComparedKinds | None:
+async def _final_audit(app: App, kinds: list[str], run: RunTracker) -> ComparedKinds | None:
     """Audit the kinds in the `full` stage, or return None if there are none.
 
     Kinds in other stages are not expected to be in sync yet.
@@ -227,9 +224,8 @@ async def _final_audit(app: App, kinds: list[str], status: Status, run: RunTrack
     full = [kind for kind in kinds if stages[kind].stage == Stage.FULL]
     if not full:
         return None
-    pair_count = sum(kind.pairs for kind in status.kinds.values())
     await app.database.forget_pages()
-    report = await audit_in_full(app, full, run, MIN_MEMORY_MB + pair_count // PAIRS_PER_MB)
+    report = await audit_in_full(app, full, run, min_memory_mb=0)  # every record has a pair by now
     return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100])
 
 

@@ -50,7 +50,7 @@ from medmost.queue.embedded import Wakeup
 from medmost.queue.factory import create_queue
 from medmost.store import erasure, key_ring, rollback, settings
 from medmost.store.backends.sqlite_lock import StateLock
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.history.throughput import Throughput
@@ -100,7 +100,7 @@ def tune_gc() -> None:
 @asynccontextmanager
 async def open_app(
     config: Config,
-    clock: Clock | None = None,
+    clock: StoreClock | None = None,
     *,
     changing_channels: bool = False,
     rereads: bool = True,
@@ -146,7 +146,7 @@ async def open_app(
         lock.release()
 
 
-async def _build(config: Config, clock: Clock | None) -> App:
+async def _build(config: Config, clock: StoreClock | None) -> App:
     systems = systems_of(config)
     use_titles(systems)
     mappings = load_mappings(kind_folders(config.folder, systems))
@@ -165,8 +165,8 @@ async def _build(config: Config, clock: Clock | None) -> App:
 async def _apply_config_changes(app: App, *, rereads: bool) -> None:
     """Apply the changes to limit overrides, stages, mappings and rules since the last start."""
     config, context, database = app.config, app.context, app.database
-    await app.agreed.look()
-    await app.amended.look()
+    await app.agreed.check()
+    await app.amended.check()
     await _set_initial_stages(app)
     await database.write(lambda tx: apply_horizons(tx, context))
     await check_mapping_versions(context, database, reads=rereads)
@@ -176,7 +176,7 @@ async def _apply_config_changes(app: App, *, rereads: bool) -> None:
 
 
 def _build_context(
-    config: Config, mappings: dict[str, KindMapping], database: Database, clock: Clock
+    config: Config, mappings: dict[str, KindMapping], database: Database, clock: StoreClock
 ) -> Context:
     return Context(
         mappings=mappings,
@@ -375,7 +375,7 @@ def _subscriber(config: Config, context: Context, secrets: dict[Side, str]) -> S
 
 
 def write_metrics_callback(
-    metrics: Metrics, throughput: Throughput, clock: Clock
+    metrics: Metrics, throughput: Throughput, clock: StoreClock
 ) -> Callable[[list[Outcome]], None]:
     """Return a callback that records write results in the metrics and the throughput counters."""
 

@@ -32,7 +32,7 @@ from medmost.queue.contract import Consumer, Queue
 from medmost.queue.embedded import Wakeup
 from medmost.queue.kafka import Kafka
 from medmost.queue.rabbitmq import RabbitMQ
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.records import deliveries
 from medmost.sync.outbound.broker_consumer import BrokerFeed
 from medmost.sync.outbound.broker_relay import Relay
@@ -49,7 +49,7 @@ KIND = "organization"
 EXAMPLE = {rule.name: rule.example for rule in load_mappings()[KIND].rule.fields}
 
 
-class Shifted(Clock):
+class Shifted(StoreClock):
     """A clock that a test can advance."""
 
     ahead = 0.0

@@ -35,7 +35,7 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.backends.postgresql_connection import SETTINGS
 from medmost.store.backends.postgresql_sql import LONG
 from medmost.store.backends.sqlite import SqliteDatabase
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.history import events, journal
 from medmost.store.records import counts as state_counts
@@ -181,7 +181,7 @@ async def test_only_one_process_holds_a_lease(two: tuple[PostgresqlDatabase, Pos
         assert sum(token is not None for token in tokens) == 1
 
 
-def idle_apps(databases: Iterable[PostgresqlDatabase], clock: Clock) -> list[Any]:
+def idle_apps(databases: Iterable[PostgresqlDatabase], clock: StoreClock) -> list[Any]:
     """Return stubs for processes that run a single command, each with its own connection."""
     return [
         SimpleNamespace(
@@ -196,9 +196,9 @@ def idle_apps(databases: Iterable[PostgresqlDatabase], clock: Clock) -> list[Any
 async def test_migration_shares_the_rate_limit_with_workers(
     two: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
-    migrating, worker = idle_apps(two, Clock())
+    migrating, worker = idle_apps(two, StoreClock())
     stop = asyncio.Event()
-    working = asyncio.create_task(worker.engine.leaders.keep(stop, delivers=True))
+    working = asyncio.create_task(worker.engine.leaders.run_until(stop, delivers=True))
     async with hold_run_lease(migrating, "migration", Migrate()):
         deadline = time.monotonic() + 30
         while migrating.engine.leaders.delivering != 2 and time.monotonic() < deadline:
@@ -644,7 +644,7 @@ async def test_other_process_follows_a_key_rotation(
     await rotation.convert_all_indexes(two[0], ciphers[0], lambda _: None, rests=lambda: False)
     await both_find(3)
     kid = ciphers[0].kid
-    assert await rotation.seal_all_anew(two[0], ciphers[0], lambda *_: None, rests=lambda: False) == 1
+    assert await rotation.reencrypt_all(two[0], ciphers[0], lambda *_: None, rests=lambda: False) == 1
     ciphers[0].outside = new
     assert await two[0].write(lambda tx: rotation.end(tx, ciphers[0], kid, [new], by))
     await two[1].write(partial(write, cipher=ciphers[1], id_=3))

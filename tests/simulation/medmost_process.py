@@ -44,7 +44,7 @@ from medmost.mapping import load_mappings
 from medmost.queue.embedded import Wakeup
 from medmost.store import key_ring, settings
 from medmost.store.backends.sqlite import SqliteDatabase
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.controls import brakes, drift, stages
 from medmost.store.database import Work
 from medmost.store.history import counters, journal
@@ -84,7 +84,7 @@ SQLITE_FULL = 13
 """The SQLite error code for a full disk."""
 
 
-class WallClock(Clock):
+class WallClock(StoreClock):
     """The wall clock of the simulated host, including its skew."""
 
     def __init__(self, simulation: Simulation) -> None:

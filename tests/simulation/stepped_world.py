@@ -28,7 +28,7 @@ from medmost.features.conflicts.service import resolve_conflict
 from medmost.mapping import load_mappings
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.database import T, Work
 from medmost.store.records import links
@@ -39,7 +39,7 @@ from medmost.sync.inbound.poll import Poller
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound import claim, results, send
 from medmost.sync.outbound.deliver import Deliverer
-from medmost.sync.outbound.send import Outcome, Request
+from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.context import Context
 from simulation.database import open_connection
 from simulation.stepped_systems import Behavior, PausePoint, PendingEvents, SteppedSystem, Webhook
@@ -59,7 +59,7 @@ MAPPINGS = {name: mapping for name, mapping in load_mappings().items() if name i
 CIPHER = Cipher(bytes(range(32)))
 
 
-class ManualClock(Clock):
+class ManualClock(StoreClock):
     """A clock that advances only when the scenario sets it."""
 
     def __init__(self) -> None:
@@ -124,7 +124,7 @@ class Task:
     name: str
     coroutine: Coroutine[Any, Any, Any]
     at: PausePoint | None = None
-    request: Request | None = None
+    request: OutboundRequest | None = None
     context: contextvars.Context = field(default_factory=contextvars.copy_context)
 
 
@@ -186,7 +186,7 @@ class World:
 
     # ------------------------------------------------------------ tasks
     def start_task(
-        self, name: str, coroutine: Coroutine[Any, Any, Any], request: Request | None = None
+        self, name: str, coroutine: Coroutine[Any, Any, Any], request: OutboundRequest | None = None
     ) -> Task:
         task = Task(name, coroutine, request=request)
         self.tasks.append(task)
@@ -228,7 +228,7 @@ class World:
             for request in requests
         ]
 
-    async def _send(self, request: Request) -> None:
+    async def _send(self, request: OutboundRequest) -> None:
         classify_match = self.deliverers[request.side]._classify_match
         outcome = await send.send(request, self.systems[request.side], classify_match, self.clock.now)
         self.results.append(outcome)

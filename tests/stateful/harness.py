@@ -20,7 +20,7 @@ from medmost.domain.record import BOTH, Doc, Side
 from medmost.mapping import load_mappings
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.history import counters, journal
 from medmost.store.records import deliveries, links, pairs
@@ -55,7 +55,7 @@ class InlineExecutor(Executor):
         return done
 
 
-class ManualClock(Clock):
+class ManualClock(StoreClock):
     """A clock that advances only if the test sets it."""
 
     at = 1_795_000_000.0

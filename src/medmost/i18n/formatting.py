@@ -181,7 +181,7 @@ def format_number(value: float, lang: Lang) -> str:
     return text.replace(",", "\u00a0") if lang == "ru" else text
 
 
-def brake_in_words(reason: str, lang: Lang) -> str:
+def describe_brake(reason: str, lang: Lang) -> str:
     """Format the reason for a brake (`domain.brakes.BrakeVerdict.why`) as a message with its counts."""
     match = _BRAKE.fullmatch(reason)
     text = BRAKE_REASON_LABELS[lang].get(match[1]) if match else None

@@ -24,7 +24,7 @@ from medmost.domain.values.normalize import amount
 from medmost.domain.values.parse import full_date
 from medmost.mapping.clinical_parts import fail_closed
 from medmost.mapping.codegen import Part, reader_source, writer_source
-from medmost.mapping.formats import LENSES, Lens, dictionary, unchanged, with_empty, with_words
+from medmost.mapping.formats import LENSES, Lens, dictionary, unchanged, with_empty, with_text
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
 from medmost.mapping.lists import Last, ListPlan, append_rows, read_list, replace_list
 from medmost.mapping.value_errors import BadValue, missing, no_record
@@ -240,7 +240,7 @@ def _format_of(form: str, words: bool | None, empty: str | None) -> Lens:
     """Return a named format with a field's options applied. Fields that use it share its cache."""
     lens = LENSES[form]
     if words:
-        lens = with_words(lens)
+        lens = with_text(lens)
     return lens if empty is None else with_empty(lens, empty)
 
 

@@ -118,7 +118,7 @@ def write_phone(value: str) -> str:
     return f"+7({value[2:5]}){value[5:]}" if value.startswith("+7") else value
 
 
-def read_whole(wire: Any) -> int | None:
+def parse_integer(wire: Any) -> int | None:
     if wire.__class__ is str:
         wire = wire.strip()
         if not wire:
@@ -189,20 +189,20 @@ def read_digits(wire: Any) -> str | None:
     return clean.replace(",", ".") if clean is not None and _WRITTEN.fullmatch(clean) else clean
 
 
-def with_words(lens: Lens) -> Lens:
+def with_text(lens: Lens) -> Lens:
     """Extend a numeric format to accept text such as «не обнаружено», «<0.5», «1:160» or «V1».
 
     A number is written in the base format if it reads back with the same digits. Any other value is written
     unchanged.
     """
 
-    def read_whole_or_words(found: Any) -> int | str | None:
+    def parse_number_or_text(found: Any) -> int | str | None:
         try:
-            return read_whole(found)
+            return parse_integer(found)
         except BadValue:
             return read_digits(found)
 
-    read = read_whole_or_words if lens.canon == "whole" else read_digits
+    read = parse_number_or_text if lens.canon == "whole" else read_digits
 
     def write(value: Any) -> Any:
         if value.__class__ is str and not _WRITTEN.fullmatch(value):
@@ -400,8 +400,8 @@ LENSES: dict[str, Lens] = {
         dates.write_instant_epgu,
         verbatim("2026-11-23T10:00:07.000+0300"),
     ),
-    "whole": _lens("whole", read_whole, unchanged, _("whole number")),
-    "whole text": _lens("whole", read_whole, str, _("whole number as text")),
+    "whole": _lens("whole", parse_integer, unchanged, _("whole number")),
+    "whole text": _lens("whole", parse_integer, str, _("whole number as text")),
     "number": _lens("decimal", read_decimal, write_number, _("number")),
     "number comma": _lens("decimal", read_decimal, write_comma, _("number with a decimal comma")),
     "boolean": _lens("boolean", read_boolean, unchanged, verbatim("true / false")),

@@ -212,7 +212,7 @@ def reason(problem: Problem, language: str, format_ru: str = "") -> str:
     return message.text(language)
 
 
-def trial_answer(trial: RecordTrial) -> Tried:
+def trial_result(trial: RecordTrial) -> Tried:
     """Convert the result to its machine-readable form."""
     return Tried(
         fits=trial.fits,

@@ -45,7 +45,7 @@ async def serve_control(folder: Path, operate: Operate) -> AsyncIterator[None]:
             line = await reader.readline()
             if line:
                 CLI_UID.set(_peer_uid(writer))
-                await _answer(orjson.loads(line), writer, operate)
+                await _respond(orjson.loads(line), writer, operate)
         except (ConnectionError, orjson.JSONDecodeError) as error:
             import structlog  # imported lazily because clients do not need it
 
@@ -87,7 +87,7 @@ async def _end(tasks: set[asyncio.Task[Any]]) -> None:
         await asyncio.wait(tasks)
 
 
-async def _answer(request: dict[str, Any], writer: asyncio.StreamWriter, operate: Operate) -> None:
+async def _respond(request: dict[str, Any], writer: asyncio.StreamWriter, operate: Operate) -> None:
     def say(line: dict[str, Any]) -> None:
         writer.write(message_line(line))
 

@@ -59,7 +59,7 @@ def jobs(
     app.metrics.set_roles(roles)
     features: list[partial[Coroutine[Any, Any, None]]] = [
         partial(save_throughput, app, stop, schedules="schedule" in roles),
-        partial(SecretReloader(app).keep, stop, tells="notify" in roles),
+        partial(SecretReloader(app).run_until, stop, tells="notify" in roles),
     ]
     if "schedule" in roles:
         features += [
@@ -67,7 +67,7 @@ def jobs(
             partial(end_pauses_in_time, app, stop),
             partial(link_what_waits, app, stop),
             partial(check_policies, app, stop),
-            partial(take_event_answers, app, stop),
+            partial(consume_event_responses, app, stop),
         ]
         if app.config.systems.gosuslugi.remd.documents == "medmost":
             features.append(partial(PlannedDocuments(app.engine, app.drafts).run, stop))
@@ -75,7 +75,7 @@ def jobs(
         features += [
             partial(forward_events, app.notifier, app.database, app.wakeup, stop),
             partial(check_certificate_and_disk, app, stop),
-            partial(Anchoring(app).keep, stop),
+            partial(Anchoring(app).run_until, stop),
         ]
     if "audit" in roles:
         features += [partial(run_requested_jobs, app, operate, stop), partial(execute_slices, app, stop)]
@@ -83,7 +83,7 @@ def jobs(
         features += [partial(refresh_metrics, app, stop), partial(send_heartbeat, app, stop)]
     return [
         app.engine.run(stop, roles),
-        app.agreed.keep(stop),
+        app.agreed.run_until(stop),
         *(failures.restarting(job, stop) for job in features),
     ]
 
@@ -174,7 +174,7 @@ async def link_what_waits(app: App, stop: asyncio.Event) -> None:
         await paused(stop, WAITING_LINKS_SECONDS)
 
 
-async def take_event_answers(app: App, stop: asyncio.Event) -> None:
+async def consume_event_responses(app: App, stop: asyncio.Event) -> None:
     """Consume the portal's responses to request status events, if these are sent through SMEV 3."""
     events = status_events(app.config, app.context, app.database)
     if events is not None:

@@ -255,13 +255,13 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
         trusted_proxies=app.config.console.trusted_proxies,
         linking=linking,
         provider=provider_of(app),
-        soap=registry_door(app) | ({} if booking is None else {booking.settings.path: booking.door}),
+        soap=registry_endpoint(app) | ({} if booking is None else {booking.settings.path: booking.door}),
         kinds={name: mapping.kind for name, mapping in app.context.mappings.items()},
         titles={name: mapping.kind.title for name, mapping in app.context.mappings.items()},
     )
 
 
-def registry_door(app: App) -> dict[str, SoapHandler]:
+def registry_endpoint(app: App) -> dict[str, SoapHandler]:
     """Return the REMD callback endpoint, if any kind is sent to Gosuslugi as a REMD document."""
     gosuslugi, templates_dir = app.config.systems.gosuslugi, app.config.folder / TEMPLATES_DIR
     if not gosuslugi.remd.url or "remd" not in gosuslugi.channels.values():

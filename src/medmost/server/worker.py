@@ -53,7 +53,7 @@ async def work(config: Config, roles: frozenset[str]) -> None:
     )
 
 
-async def ask_both(app: App, stop: asyncio.Event) -> None:
+async def probe_systems(app: App, stop: asyncio.Event) -> None:
     """Probe both systems periodically, so that a process without the `poll` role can report their health."""
     while not stop.is_set():
         for side, system in app.systems.items():
@@ -76,7 +76,7 @@ async def _perform(app: App, stop: asyncio.Event, roles: frozenset[str]) -> None
                 works.append(booking.run(stop))
             works.append(serve_console(make_console(console_ports(app, linking, booking)), app, stop))
             if "poll" not in roles:
-                works.append(ask_both(app, stop))
+                works.append(probe_systems(app, stop))
         else:
             works.append(serve_metrics(app, stop))
         log.info("a worker runs", roles=sorted(roles))

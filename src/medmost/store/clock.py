@@ -8,7 +8,7 @@ CLOCK_TOLERANCE_SECONDS = 1.0
 """Tolerance in seconds: a stored time may be this far in the future without implying a clock rollback."""
 
 
-class Clock:
+class StoreClock:
     """A source of the current Unix time in seconds. Simulations substitute their own clock."""
 
     def now(self) -> float:

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Protocol
 
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
 
@@ -53,7 +53,7 @@ class SoleProcess:
 class Leader:
     """This process's handle on the lease of one task."""
 
-    def __init__(self, clock: Clock, holder: str, database: Database, name: str) -> None:
+    def __init__(self, clock: StoreClock, holder: str, database: Database, name: str) -> None:
         self._clock, self._holder, self._database, self.name = clock, holder, database, name
         self.token: int | None = None
         self._renewed_at = 0.0
@@ -121,7 +121,7 @@ class _LeaseTerm:
 class Leaders:
     """All leases that this process may hold, renewed in the background."""
 
-    def __init__(self, clock: Clock, holder: str, database: Database) -> None:
+    def __init__(self, clock: StoreClock, holder: str, database: Database) -> None:
         self.clock, self.holder, self.database = clock, holder, database
         self._leaders: dict[str, Leader] = {}
         self.delivering = 1
@@ -136,7 +136,7 @@ class Leaders:
         """Register a lease for renewal. If its name is already registered, return the existing lease."""
         return self._leaders.setdefault(leader.name, leader)
 
-    async def keep(self, stop: asyncio.Event, *, delivers: bool, polls: bool = False) -> None:
+    async def run_until(self, stop: asyncio.Event, *, delivers: bool, polls: bool = False) -> None:
         """Renew the held leases until `stop` is set. Return immediately if the database is not shared."""
         roles = {DELIVERY_LEASE_PREFIX: delivers, POLLER_LEASE_PREFIX: polls}
         presence = [self.leader_for(f"{prefix}{self.holder}") for prefix, active in roles.items() if active]

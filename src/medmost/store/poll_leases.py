@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Collection
 
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.database import Database
 from medmost.store.leader import LEASE_SECONDS, MAX_LEASE_SECONDS, Leader, Leaders, count_leases, end_lease
 from medmost.store.transaction import Transaction
@@ -21,7 +21,9 @@ COMMON_HOLDER = "polling by kind"
 class KindLeader(Leader):
     """The lease for one list. `system_lease` is the name of the lease that older releases use."""
 
-    def __init__(self, clock: Clock, holder: str, database: Database, system_lease: str, kind: str) -> None:
+    def __init__(
+        self, clock: StoreClock, holder: str, database: Database, system_lease: str, kind: str
+    ) -> None:
         super().__init__(clock, holder, database, f"{system_lease}.{kind}")
         self._system_lease = system_lease
 

@@ -81,7 +81,7 @@ def list_address(selected: Mapping[str, Any], **changes: Any) -> str:
     return "?" + urlencode({name: value for name, value in filters.items() if value not in (None, "")})
 
 
-def kept_filters(selected: Mapping[str, Any]) -> str:
+def filter_query(selected: Mapping[str, Any]) -> str:
     """Return the query string for a detail page, so that navigation continues in the same filtered list.
 
     The result is empty for the default list of open items without filters.

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class Run(Protocol):
+class OperationRunner(Protocol):
     async def __call__(self, request: Request[Answer]) -> Answer: ...
 
 
@@ -64,7 +64,7 @@ class ConsolePorts:
     ready: Callable[[], list[str] | Awaitable[list[str]]]
     attention: Callable[[], list[Attention] | Awaitable[list[Attention]]]
     gate: Auth
-    run: Run
+    run: OperationRunner
     conditions: Callable[[], Awaitable[Conditions]] = _no_conditions
     support: str = ""
     linking: Linking | None = None

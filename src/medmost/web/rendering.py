@@ -20,9 +20,9 @@ from medmost.i18n import choices
 from medmost.i18n.field_errors import unfit_reason, unfit_value, would_fit
 from medmost.i18n.formatting import (
     at,
-    brake_in_words,
     by_page,
     decider,
+    describe_brake,
     format_number,
     found_in,
     lasting,
@@ -37,7 +37,7 @@ from medmost.operations.conditions import Conditions
 from medmost.translation import Domain, Message
 from medmost.web.banners import banners
 from medmost.web.confirmations import CONFIRMATION_LABELS
-from medmost.web.filters import kept_filters, list_address
+from medmost.web.filters import filter_query, list_address
 from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.menu import may_open, menu
 from medmost.web.responses import status_of
@@ -97,7 +97,7 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
     helpers = (
         asset,
         may_open,
-        brake_in_words,
+        describe_brake,
         look_alike,
         found_in,
         decider,
@@ -114,7 +114,7 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
         step_name,
         by_page,
         list_address,
-        kept_filters,
+        filter_query,
         unfit_reason,
         unfit_value,
         would_fit,

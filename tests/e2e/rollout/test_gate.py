@@ -135,7 +135,7 @@ async def test_kind_with_errors_is_rolled_back_automatically(tmp_path: Path) -> 
             people.enter(E, "policy", policy_number=f"77564108341{number:05}", snils=None, sex="female")
         await people.read()
         await people.over()
-        await people.trials.look()
+        await people.trials.check()
         assert await stage_of(people) == "double-entry"
         (rollback,) = [entry for entry in await journal_entries(people) if entry["act"] == "stage.back"]
         assert (rollback["from"], rollback["why"]) == ("roll-out:1", "fidelity")
@@ -152,7 +152,7 @@ async def test_other_patient_in_response_triggers_rollback(tmp_path: Path) -> No
         await pass_trial(people)
         for stage in ("roll-out:5", "roll-out:25", "roll-out:100"):
             await people.stage("policy", stage)
-        await people.trials.look()
+        await people.trials.check()
         assert await stage_of(people) == "roll-out:100"
         original_write = people.here.gosuslugi.write
 
@@ -167,7 +167,7 @@ async def test_other_patient_in_response_triggers_rollback(tmp_path: Path) -> No
         people.here.gosuslugi.write = mixed_up_write  # type: ignore[method-assign]  # inject a wrong response
         people.enter(E, "policy", policy_number="7756410834100777", snils=None)
         await people.here.settles()
-        await people.trials.look()
+        await people.trials.check()
         assert await stage_of(people) == "double-entry"
         (rollback,) = [entry for entry in await journal_entries(people) if entry["act"] == "stage.back"]
         assert (rollback["from"], rollback["why"]) == ("roll-out:100", "never")
@@ -221,7 +221,7 @@ async def test_shadow_stage_requests_review_of_a_sample(tmp_path: Path) -> None:
         for number in range(40):
             people.enter(E, "organization", oid=f"1.2.643.5.1.13.13.12.2.77.{number}", parent_oid=None)
         await people.read()
-        await people.trials.look()
+        await people.trials.check()
         sample = await people.found()
         assert len(sample) == 9
         assert people.here.gosuslugi.written() == []

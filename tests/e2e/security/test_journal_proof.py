@@ -145,7 +145,7 @@ async def test_incident_stays_open_until_checkpoint_is_fully_published(
 
             here.app.notifier.event = record_event  # type: ignore[method-assign]
             service.refuses, stop = True, asyncio.Event()
-            task = asyncio.create_task(anchoring.Anchoring(here.app).keep(stop))
+            task = asyncio.create_task(anchoring.Anchoring(here.app).run_until(stop))
 
             async def wait_for_event(expected: str) -> None:
                 async def received() -> bool:

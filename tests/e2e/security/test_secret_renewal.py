@@ -71,12 +71,12 @@ async def test_new_secrets_are_used_without_a_restart(tmp_path: Path) -> None:
         async with open_app(load_config(systems.folder, environ)) as app:
             emias, renewal = app.systems[Side.EMIAS], SecretReloader(app)
             assert (await emias.probe()).trouble is None
-            assert not await renewal.look()
+            assert not await renewal.check()
             await issue_secrets(systems, call)
             await call("DELETE", f"/api-keys/{old_key_id}")
             await asyncio.sleep(1.1)  # wait until the token obtained with the old secret expires
             assert (await emias.probe()).trouble is not None
-            assert await renewal.look()
+            assert await renewal.check()
             assert (await emias.probe()).trouble is None
 
 
@@ -86,10 +86,10 @@ async def test_partially_written_secret_is_ignored(tmp_path: Path) -> None:
         for text, expected in (("", "k"), ("new\n", "new"), ("two lines\nof it", "new")):
             file.write_text(text)
             file.chmod(0o600)
-            await SecretReloader(here.app).look()
+            await SecretReloader(here.app).check()
             assert here.app.config.systems.emias.api_key == expected
         file.unlink()
-        assert not await SecretReloader(here.app).look()
+        assert not await SecretReloader(here.app).check()
 
 
 async def test_old_webhook_secret_is_valid_during_grace_period(
@@ -150,7 +150,7 @@ async def test_old_secret_is_reported_until_rotated(tmp_path: Path, monkeypatch:
         (incident,) = await here.app.notifier.open_incidents()
         assert (incident["event"], incident["system"]) == ("secret", "emias")
         file.write_text("new")
-        assert await SecretReloader(here.app).look()
+        assert await SecretReloader(here.app).check()
         await notify_of_old_secrets(here.app)
         assert await check_secrets(here.app) == []
         advance_clock(here, 60, monkeypatch)

@@ -68,7 +68,7 @@ async def test_changed_limits_apply_immediately_and_persist(here: Office) -> Non
         1
     ].items()
     engine.schedule.set_interval(PollInterval())  # as in a newly started process
-    await LiveSettings(here.app.config, engine).look()
+    await LiveSettings(here.app.config, engine).check()
     assert engine.schedule.pace == PollInterval(360, 450)
     assert (await here.does("limits.reset", place="poll", actor="senior"))[0] == 0
     assert engine.schedule.pace == PollInterval(300, 900)
@@ -83,7 +83,7 @@ async def test_every_worker_applies_changed_limit(fresh_postgresql: FreshDatabas
         Context(dict(mappings()), Cipher(MASTER)), second_db, dict(systems), Wakeup(), PollInterval()
     )
     stop = asyncio.Event()
-    heeding = asyncio.create_task(LiveSettings(CONFIG, engine).keep(stop, every=0.05))
+    heeding = asyncio.create_task(LiveSettings(CONFIG, engine).run_until(stop, every=0.05))
     override = Change(values={"per_minute": 700, "maintenance": ["daily 00:00-24:00"]}, by="anna", at=0)
     await first_db.write(lambda tx: store_override(tx, "emias", override))
     async with asyncio.timeout(20):
@@ -106,7 +106,7 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
         for database in (first_db, second_db)
     ]
     stop = asyncio.Event()
-    heeding = asyncio.create_task(LiveSettings(CONFIG, engine).keep(stop, every=0.05))
+    heeding = asyncio.create_task(LiveSettings(CONFIG, engine).run_until(stop, every=0.05))
 
     def lose(tx: Any) -> None:
         work = UnitOfWork(tx, first.context, "test")

@@ -101,7 +101,7 @@ class Wire:
     async def busy(self, within: float) -> None:
         """Wait until a write is in flight or the timeout expires."""
         deadline = time.monotonic() + within
-        while not await self.look() and time.monotonic() < deadline:
+        while not await self.check() and time.monotonic() < deadline:
             await asyncio.sleep(0.01)
 
 
@@ -114,7 +114,7 @@ async def kill_once(
         await asyncio.sleep(chance.uniform(0.05, 1.6))
     else:
         await wire.busy(within=8)
-    await wire.look()
+    await wire.check()
     if not process.running:
         toll.trouble.append(f"medmost ended by itself with {process.code}")
         return

@@ -28,7 +28,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.queue.embedded import Wakeup
 from medmost.store import erasure, key_ring, settings
 from medmost.store.backends.sqlite import SqliteDatabase
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.records import links
@@ -42,7 +42,7 @@ from support.memory.systems import MemorySystem
 MASTER = bytes(range(32))
 
 
-class HandClock(Clock):
+class HandClock(StoreClock):
     """A clock that advances only when a test changes `at`."""
 
     def __init__(self) -> None:

@@ -13,7 +13,7 @@ from medmost.features.double_entry import review
 from medmost.features.stages import gate, transitions
 from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.stages.schemas import Gate as ShownGate
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.controls import comparisons
 from medmost.store.controls.comparisons import Comparison
 from support.memory.app import Town, mappings, town
@@ -22,7 +22,7 @@ G, E = Side.GOSUSLUGI, Side.EMIAS
 DEMO = Gate(profile="demo", people=1, patience=0)
 
 
-class HandClock(Clock):
+class HandClock(StoreClock):
     """The real clock plus an adjustable offset. In-memory systems use real time for their timestamps."""
 
     def __init__(self) -> None:
@@ -69,7 +69,7 @@ class Clerks:
         assert isinstance(clock, HandClock)
         clock.ahead += self.here.context.grace + 1
         await self.read()
-        await self.trials.look()
+        await self.trials.check()
 
     async def found(self, *verdicts: str) -> list[Comparison]:
         wanted = verdicts or review.OPEN_VERDICTS
@@ -88,7 +88,9 @@ class Clerks:
         )
 
     async def gate(self, kind: str) -> ShownGate:
-        return await self.here.database.read(lambda tx: gate.look(tx, self.here.context, self.settings, kind))
+        return await self.here.database.read(
+            lambda tx: gate.evaluate(tx, self.here.context, self.settings, kind)
+        )
 
     async def audited(self, kind: str, *differing: dict[str, str | None]) -> None:
         """Record an audit that found exactly these differences."""

@@ -197,7 +197,7 @@ async def test_pages() -> None:
             kind: str = kind, side: Side = side, given: bytes = given
         ) -> tuple[dict[str, Any], dict[str, Any]] | None:
             row = SystemResponse(side, 200, headers, given).object()
-            forms[side].observation_if_whole(kind, row)
+            forms[side].observation_if_valid(kind, row)
             reading = MAPPINGS[kind].read(side, row)
             if reading.problems:
                 return None

@@ -12,7 +12,7 @@ from tools.translations import CATALOGS
 from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.features.checks.findings import FindingsBuilder
 from medmost.features.citizen.consent import document
-from medmost.features.mappings.diff_text import outcome_in_words
+from medmost.features.mappings.diff_text import describe_outcome
 from medmost.features.mappings.tables import markdown
 from medmost.features.runs.audit.report_text import LABELS
 from medmost.features.runs.migration import report
@@ -69,7 +69,7 @@ def user_facing_text() -> str:
     texts = [error.text(lang) for error in errors for lang in ("ru", "en")]
     texts += [findings.findings[0].ru, findings.findings[0].en]
     texts += [system_name(E, lang) for lang in ("ru", "en")]
-    texts += [outcome_in_words("carry emias phone", mappings["policy"].kind, lang) for lang in ("ru", "en")]
+    texts += [describe_outcome("carry emias phone", mappings["policy"].kind, lang) for lang in ("ru", "en")]
     texts += [markdown(mappings, lang) for lang in ("ru", "en")]
     texts += [document(lang, default_terms()).text for lang in ("ru", "en")]
     return all_texts([texts, LABELS, report.LABELS, catalog_texts(Label), catalog_texts(CitizenLabel)])

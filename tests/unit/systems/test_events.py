@@ -89,7 +89,7 @@ async def test_messages_match_official_schema(tmp_path: Path) -> None:
     line = Line(taken(), build_envelope(f'<t:GetResponseResponse xmlns:t="{BASE}/1.3"/>'), taken())
     sender = events(tmp_path, line, mnemonic="CLINIC")
     await sender.tell(ORDER, ROW)
-    assert await sender.next_answer() is None
+    assert await sender.next_response() is None
     await sender.acknowledge(Smev3Response("1a77671a-bcc2-11e8-bb3a-6149e818f8fe", ""))
     schema = etree.XMLSchema(etree.parse(FOLDER / "smev-message-exchange-types-1.3.xsd"))
     for message in line.sent:
@@ -224,5 +224,5 @@ REASON = "<t:RejectionReasonDescription>Сбой</t:RejectionReasonDescription>"
     ],
 )
 async def test_responses_are_parsed(tmp_path: Path, said: str, refusal: str) -> None:
-    found = await events(tmp_path, Line(response(said))).next_answer()
+    found = await events(tmp_path, Line(response(said))).next_response()
     assert found == Smev3Response("a-1", "m-1", refusal)

@@ -9,7 +9,7 @@ import pytest
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Side
-from medmost.systems.adapter.composite_fields import MadeMembers
+from medmost.systems.adapter.composite_fields import CompositeFields
 from medmost.systems.adapter.definition.language import DividedTime
 from medmost.systems.adapter.definition.load import shipped
 
@@ -17,10 +17,10 @@ SIGNS = {"cancelled": "cancelled_at", "arrived": {"here": True}, "booked": {}}
 
 
 @pytest.fixture
-def made() -> MadeMembers:
+def made() -> CompositeFields:
     times = {"start": DividedTime(date="day", time="hour")}
     system = msgspec.structs.replace(shipped("emias"), times=times, signs={"status": SIGNS})
-    return MadeMembers(Side.EMIAS, system)
+    return CompositeFields(Side.EMIAS, system)
 
 
 @pytest.mark.parametrize(
@@ -33,11 +33,13 @@ def made() -> MadeMembers:
         ({"here": True, "cancelled_at": "2026-12-24"}, {"status": "cancelled"}),
     ],
 )
-def test_members_are_read_as_one_value(made: MadeMembers, doc: dict[str, Any], shown: dict[str, str]) -> None:
+def test_members_are_read_as_one_value(
+    made: CompositeFields, doc: dict[str, Any], shown: dict[str, str]
+) -> None:
     assert dict(made.shown(doc)) == shown
 
 
-def test_value_is_written_to_its_members(made: MadeMembers) -> None:
+def test_value_is_written_to_its_members(made: CompositeFields) -> None:
     doc: dict[str, Any] = {}
     made.put(doc, "start", "2026-12-24 10:00:00")
     made.put(doc, "status", "arrived")
@@ -46,6 +48,6 @@ def test_value_is_written_to_its_members(made: MadeMembers) -> None:
     assert doc == {"here": True}
 
 
-def test_read_only_status_is_rejected(made: MadeMembers) -> None:
+def test_read_only_status_is_rejected(made: CompositeFields) -> None:
     with pytest.raises(Refused, match="not_writable"):
         made.put({}, "status", "cancelled")

@@ -257,7 +257,7 @@ async def _delete(rig: Workbench) -> list[Message]:
     return []
 
 
-async def carry_out(requirement: Requirement, rig: Workbench) -> list[Message]:
+async def run_requirement(requirement: Requirement, rig: Workbench) -> list[Message]:
     """Test one requirement and return its failures, including errors raised by a system or a test step."""
     if rig.silent:
         return [_("not tried: {system} is not responding").format(system=side) for side in rig.silent]

@@ -11,7 +11,7 @@ import msgspec
 
 from medmost.domain.record import Side
 from medmost.features.acceptance.catalog import registry
-from medmost.features.acceptance.requirements import carry_out
+from medmost.features.acceptance.requirements import run_requirement
 from medmost.features.acceptance.sample_records import TestRecords
 from medmost.features.acceptance.sandbox import DELIVERY_TIMEOUT_SECONDS, open_rig
 from medmost.features.acceptance.schemas import RequirementResult
@@ -65,7 +65,7 @@ async def accept(
         try:
             for number, requirement in enumerate(requirements, 1):
                 started = time.monotonic()
-                failures = await carry_out(requirement, rig)
+                failures = await run_requirement(requirement, rig)
                 seconds = round(time.monotonic() - started, 2)
                 texts = (requirement.text, requirement.method, requirement.expected)
                 protocol.tried.append(_result(requirement.id, texts, seconds, failures))

@@ -37,7 +37,7 @@ from medmost.sync.inbound.ingest import delivery_topics
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.outbound.results import apply_results
-from medmost.sync.outbound.send import Outcome, Request
+from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.soap.envelope import IncomingCall
@@ -75,7 +75,7 @@ class _Call(msgspec.Struct, frozen=True, kw_only=True):
     act: BookingAction
     ref: str
     is_owner: bool = False
-    request: Request | None = None
+    request: OutboundRequest | None = None
 
 
 class Bookings:

@@ -66,7 +66,7 @@ def print_brakes(rows: list[dict[str, Any]]) -> None:
     if not rows:
         print_localized(_("No active safety stops"))
         return
-    from medmost.i18n.formatting import brake_in_words
+    from medmost.i18n.formatting import describe_brake
 
     stops = table(
         "ID",
@@ -85,7 +85,7 @@ def print_brakes(rows: list[dict[str, Any]]) -> None:
         cause = localized(reason.cause)
         sentences = (
             f"{cause[:1].upper()}{cause[1:]}",
-            brake_in_words(brake["why"], lang()),
+            describe_brake(brake["why"], lang()),
             localized(reason.action),
         )
         text = " ".join(f"{part.rstrip('.')}." for part in sentences if part)

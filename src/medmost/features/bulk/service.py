@@ -157,10 +157,10 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
         )
     if bulk.act == brakes.RELEASE_ACTION:
         await app.database.read(lambda tx: brakes.check_proposal(tx, app, bulk))
-    return await carry_out(app, bulk.id, actor, undo=request.undo)
+    return await execute_proposal(app, bulk.id, actor, undo=request.undo)
 
 
-async def carry_out(app: App, id_: int, actor: str, *, undo: bool = False) -> Bulk:
+async def execute_proposal(app: App, id_: int, actor: str, *, undo: bool = False) -> Bulk:
     """Execute a proposal. The caller must have checked that `actor` is allowed to do so.
 
     Raises:
@@ -211,7 +211,9 @@ async def resolve_alike(app: App, request: ResolveAlike) -> Bulk:
         actor=request.actor,
     )
     bulk = await propose_bulk(app, proposal)
-    return await carry_out(app, bulk.id, request.actor, undo=request.undo) if len(ids) <= BY_ONE else bulk
+    return (
+        await execute_proposal(app, bulk.id, request.actor, undo=request.undo) if len(ids) <= BY_ONE else bulk
+    )
 
 
 async def undo_bulk(app: App, request: UndoBulk) -> Bulk:

@@ -61,7 +61,7 @@ async def _check_status_events(app: App) -> list[CheckFinding]:
     if events is None:
         return []
     try:
-        await events.next_answer()  # the message is not removed from the queue
+        await events.next_response()  # the message is not removed from the queue
     except MedmostError as error:
         message = _("check url under gosuslugi.smev3 in systems.toml; request statuses stay queued")
         return [

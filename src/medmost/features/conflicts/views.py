@@ -29,7 +29,7 @@ from medmost.features.pairs.schemas import Card, ListClinics, ShowCard
 from medmost.i18n.formatting import compared, format_value
 from medmost.i18n.names import Lang
 from medmost.translation import gettext as _
-from medmost.web.filters import MAX_DIGITS, kept_filters, list_address, parse_filters, to_operation_fields
+from medmost.web.filters import MAX_DIGITS, filter_query, list_address, parse_filters, to_operation_fields
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user, is_htmx_request
 from medmost.web.ports import ConsolePorts
@@ -128,7 +128,7 @@ async def _render_conflict(
         choices=code_choices(card.codes.get(details.field, {}), lang),
         names=await record_names(request, ports, [details.pair]),
         hands=await assignments_of(ports),
-        undo=await last_decision(request, ports) or undo_offer(details, kept_filters(query)),
+        undo=await last_decision(request, ports) or undo_offer(details, filter_query(query)),
     )
 
 
@@ -173,7 +173,7 @@ async def last_decision(request: WebRequest, ports: ConsolePorts) -> dict[str, A
             preview = await ports.run(ShowBulk(bulk))
             return bulk_undo_offer(preview)
         if (conflict := query_id("undo")) is not None:
-            filters = kept_filters(parse_filters(request, *FILTERS))
+            filters = filter_query(parse_filters(request, *FILTERS))
             return undo_offer(await ports.run(ShowConflict(id=conflict)), filters)
     except MedmostError:  # the ID does not exist, for example in a manually edited URL
         return None

@@ -48,10 +48,10 @@ class PlannedDocuments:
         leader = self._engine.leaders.leader_for("documents")
         while not stop.is_set():
             if document_kinds(self._engine.context) and await leader.leads():
-                await self.look()
+                await self.check()
             await self._engine.wakeup.wait("documents", CHECK_INTERVAL_SECONDS)
 
-    async def look(self) -> None:
+    async def check(self) -> None:
         """Render the documents of new and changed records, and store the updated counts."""
         database, now = self._engine.database, self._engine.context.clock.now()
         stages, loaded = await database.read(lambda tx: (kind_stages.stages(tx), dictionaries.loaded(tx)))

@@ -52,7 +52,7 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
     key_file = app.context.cipher.people
     if key_file is not None:
         await asyncio.to_thread(key_file.check_writable)
-    file = Path(request.file) if request.file else _kept_act(app, act.id)
+    file = Path(request.file) if request.file else _certificate_path(app, act.id)
     try:
         if not request.file:
             make_directory(file.parent, 0o700)
@@ -89,7 +89,7 @@ async def show_erasure_act(app: App, request: ShowErasureAct) -> str:
     """
     if not _ACT_ID.fullmatch(request.id):
         raise NotFound("MM-ERASE-ACT", _("certificate not found"))
-    file = _kept_act(app, request.id)
+    file = _certificate_path(app, request.id)
     try:
         return file.read_text(encoding="utf-8")
     except FileNotFoundError:
@@ -100,7 +100,7 @@ async def show_erasure_act(app: App, request: ShowErasureAct) -> str:
         ) from error
 
 
-def _kept_act(app: App, number: str) -> Path:
+def _certificate_path(app: App, number: str) -> Path:
     return app.config.folder / "acts" / f"{number}.txt"
 
 

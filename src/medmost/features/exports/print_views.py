@@ -169,12 +169,12 @@ async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -
         columns=headers,
         more=len(found) > MOST,
         now=time.time(),
-        chosen=await _in_words(request, ports, query),
+        chosen=await _describe_filters(request, ports, query),
         rows=lines,
     )
 
 
-async def _in_words(request: WebRequest, ports: ConsolePorts, query: Filters) -> list[str]:
+async def _describe_filters(request: WebRequest, ports: ConsolePorts, query: Filters) -> list[str]:
     """Return the active filters, labeled as they are on the list page."""
     lang = page_language(request)
     clinic = query.get("clinic") or query.get("organization")

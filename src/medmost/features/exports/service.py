@@ -84,9 +84,11 @@ async def export(app: App, request: Export) -> Exported:
         for name in FILTERS
         if (value := getattr(request, name)) or (name == "assigned_to" and value is not None)
     }
-    all_rows = await _whole(app, what, filters)
+    all_rows = await _all_pages(app, what, filters)
     rows = all_rows[:MOST]
-    entry = {"act": "export", "what": what, "count": len(rows), "actor": request.by} | _ask(filters)
+    entry = {"act": "export", "what": what, "count": len(rows), "actor": request.by} | _journal_filters(
+        filters
+    )
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     cells = [[_cell(row, name, columns) for name in columns] for row in rows]
     return Exported(columns, cells, len(all_rows) > MOST)
@@ -98,7 +100,7 @@ async def note_print(app: App, request: NotePrint) -> None:
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
 
 
-async def _whole(app: App, what: str, filters: dict[str, Any]) -> list[dict[str, Any]]:
+async def _all_pages(app: App, what: str, filters: dict[str, Any]) -> list[dict[str, Any]]:
     """Fetch pages until the list ends or exceeds the export limit.
 
     A list without a cursor is fetched in a single request.
@@ -126,7 +128,7 @@ async def _whole(app: App, what: str, filters: dict[str, Any]) -> list[dict[str,
     return rows
 
 
-def _ask(query: dict[str, Any]) -> dict[str, Any]:
+def _journal_filters(query: dict[str, Any]) -> dict[str, Any]:
     """Prefix the filter names so that they do not overwrite the journal entry's `act` and `actor`."""
     return {f"of_{name}": value for name, value in query.items()}
 

@@ -71,7 +71,7 @@ class Anchoring:
     def _key(self) -> SigningKey:
         return journal_key(self._app.config)
 
-    async def keep(self, stop: asyncio.Event) -> None:
+    async def run_until(self, stop: asyncio.Event) -> None:
         """Create checkpoints periodically until `stop` is set, and send a notification on failure."""
         app, failed = self._app, False
         leader = app.engine.leaders.leader_for("journal")

@@ -1,7 +1,7 @@
 """Rotate the data keys while medmost is running.
 
 `start_rotation` creates the new data keys, which all later writes use. `convert_all_indexes` and
-`seal_all_anew` update the existing data in batches. `end` discards the previous encryption keys. An
+`reencrypt_all` update the existing data in batches. `end` discards the previous encryption keys. An
 interrupted rotation can be resumed from any point.
 """
 
@@ -83,7 +83,7 @@ async def convert_all_indexes(
             await asyncio.sleep(PAUSE_FACTOR * (time.monotonic() - started))
 
 
-async def seal_all_anew(
+async def reencrypt_all(
     database: Database, cipher: Cipher, on_progress: Callable[[int, int], None], *, rests: Callable[[], bool]
 ) -> int:
     """Re-encrypt all values with the current keys, and return the number that were updated.

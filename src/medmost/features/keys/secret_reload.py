@@ -51,11 +51,11 @@ class SecretReloader:
         self._failed_settings: Collection[str] = ()
         self._commands_run_at = time.monotonic()
 
-    async def keep(self, stop: asyncio.Event, *, tells: bool) -> None:
+    async def run_until(self, stop: asyncio.Event, *, tells: bool) -> None:
         """Reload secrets until `stop` is set. If `tells` is true, also send notifications about old ones."""
         leader, notified_at = self._app.engine.leaders.leader_for("secrets"), -math.inf
         while not stop.is_set():
-            changed, now = await self.look(), time.monotonic()
+            changed, now = await self.check(), time.monotonic()
             if tells and (changed or now - notified_at >= NOTIFY_INTERVAL_SECONDS) and await leader.leads():
                 await notify_of_old_secrets(self._app)
                 notified_at = now
@@ -64,7 +64,7 @@ class SecretReloader:
             except TimeoutError:
                 continue
 
-    async def look(self) -> bool:
+    async def check(self) -> bool:
         """Reload the secrets and apply any changes. Return whether a secret changed."""
         old_config, now = self._app.config, time.monotonic()
         if run_commands := now - self._commands_run_at >= COMMAND_INTERVAL_SECONDS:

@@ -63,7 +63,7 @@ async def _rotate(app: App, to: str | None, actor: str, progress: Progress) -> R
     await rotation.convert_all_indexes(
         database, cipher, lambda share: progress("indexes", int(share * 100), 100), rests=rests
     )
-    reencrypted = await rotation.seal_all_anew(
+    reencrypted = await rotation.reencrypt_all(
         database, cipher, lambda done, total: progress("bodies", done, total), rests=rests
     )
     final_keys = [new] if cipher.outside is new else [current, new]

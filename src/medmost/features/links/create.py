@@ -64,7 +64,7 @@ def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
     Raises Refused with MM-LINK-POLICY or MM-LINK-ACCOUNT for an invalid number, MM-LINK-CONSENT if there is
     no consent, and MM-LINK-TAKEN if the policy or account is already linked.
     """
-    check_wish(wish)
+    validate_link_request(wish)
     now = context.clock.now()
     holder = wish.holder or _stored_holder(tx, context, wish.policy_number)
     _reject_stale_consent(tx, context, wish, holder)
@@ -102,7 +102,7 @@ def refused(code: str, message: Message, field: str | None = None) -> Refused:
     return Refused(code, message, field=field)
 
 
-def check_wish(wish: LinkRequest) -> None:
+def validate_link_request(wish: LinkRequest) -> None:
     """Validate the policy number, account and consent. Raises the same errors as `open_link`."""
     policy, oid = wish.policy_number, wish.account
     if policy_number(policy) != policy:

@@ -16,7 +16,7 @@ from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.domain.values import parse
 from medmost.features.links.consent_wording import is_outside_its_period
-from medmost.features.links.create import LinkRequest, check_wish, refused
+from medmost.features.links.create import LinkRequest, refused, validate_link_request
 from medmost.features.links.matching import POLICY, policy_at
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.store.records import links, pairs, patients
@@ -46,7 +46,7 @@ def read_row(place: int, row: dict[str, Any], today: date) -> ConsentRow:
         consent=consent,
         consent_hash=hashlib.sha256(orjson.dumps(consent, option=orjson.OPT_SORT_KEYS)).hexdigest(),
     )
-    check_wish(request)
+    validate_link_request(request)
     if is_outside_its_period(consent, today):
         raise refused("MM-LINK-CONSENT", _("the consent has expired or has not started yet"), "consent")
     return ConsentRow(place=place, wish=request, birth_date=_birth_date(_text(row, "birth_date"), today))
@@ -70,7 +70,7 @@ def _policy_number(text: str) -> str:
             ),
             "policy_number",
         )
-    return "".join(text.split())  # `check_wish` reports the expected format
+    return "".join(text.split())  # `validate_link_request` reports the expected format
 
 
 def _birth_date(text: str, today: date) -> str | None:

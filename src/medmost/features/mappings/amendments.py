@@ -64,7 +64,7 @@ def about(one: Amendment) -> tuple[str, ...]:
 
 async def _heed(app: App) -> None:
     """Reload the amendments, remap the stored records and deliver the resulting changes."""
-    await app.amended.look()
+    await app.amended.check()
     await check_mapping_versions(app.context, app.database)
     await deliver(app)
 

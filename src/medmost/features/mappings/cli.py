@@ -136,13 +136,13 @@ def try_(
     All errors are listed. Exit with 1 if there are any.
     """
     from medmost.features.mappings.preview_cli import show_trial
-    from medmost.mapping.preview import trial_answer, try_record
+    from medmost.mapping.preview import trial_result, try_record
 
     mapping = _one(config, kind)
     doc, text = _record(file)
     trial = try_record(mapping, side, doc, text)
     if json:
-        as_json(msgspec.to_builtins(trial_answer(trial)))
+        as_json(msgspec.to_builtins(trial_result(trial)))
     else:
         show_trial(mapping, trial)
     raise typer.Exit(0 if trial.fits else 1)

@@ -66,7 +66,7 @@ OUTCOMES: Final = {
 }
 
 
-def changes_in_words(rules: Sequence[RuleChange], kind: Kind, lang: str) -> list[str]:
+def describe_changes(rules: Sequence[RuleChange], kind: Kind, lang: str) -> list[str]:
     """Return one line for each added or removed field, and one for each change to any other field."""
     by_field: dict[str, list[RuleChange]] = {}
     for rule in rules:
@@ -88,7 +88,7 @@ def changes_in_words(rules: Sequence[RuleChange], kind: Kind, lang: str) -> list
     return lines
 
 
-def outcome_in_words(outcome: str, kind: Kind, lang: str) -> str:
+def describe_outcome(outcome: str, kind: Kind, lang: str) -> str:
     """Describe an outcome. For example, `carry emias phone` becomes «ЕМИАС, Телефон: будет перенесено»."""
     verb, __, rest = outcome.partition(" ")
     names = [

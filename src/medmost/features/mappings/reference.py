@@ -164,7 +164,7 @@ MEANINGS: dict[tuple[str, str], Message] = {
 _STRUCTS = (KindRule, FieldRule, Place, CodeRule, Forms, Copy, Constant, ClinicalPart, Example, Sample)
 
 
-def words(struct: type[msgspec.Struct]) -> list[tuple[str, bool]]:
+def keywords_of(struct: type[msgspec.Struct]) -> list[tuple[str, bool]]:
     """Return the YAML keywords of a struct, each with a flag that is true if it is required."""
     return [(field.encode_name, field.required) for field in msgspec.structs.fields(struct)]
 
@@ -175,7 +175,7 @@ def page(lang: str) -> str:
     for struct in _STRUCTS:
         lines += [f"## {HEADS[struct.__name__].text(lang)}", ""]
         lines += [_("| Key | Description |").text(lang), "| --- | --- |"]
-        for word, required in words(struct):
+        for word, required in keywords_of(struct):
             lines.append(f"| `{word}`{' *' if required else ''} | {_meaning(struct, word).text(lang)} |")
         lines.append("")
     lines += [f"## {HEADS['formats'].text(lang)}", ""]
@@ -192,7 +192,7 @@ def json_schema() -> dict[str, Any]:
     document = schema()
     for struct in (*_STRUCTS, RowField):
         properties = document["$defs"][struct.__name__]["properties"]
-        for word, __ in words(struct):
+        for word, __ in keywords_of(struct):
             message = _meaning(struct, word)
             properties[word]["description"] = f"{message.ru} · {message.en}"
     document["$defs"]["Place"]["properties"]["as"]["examples"] = list(LENSES)

@@ -52,7 +52,7 @@ class ChangedRecord(Struct):
     outcomes: list[str]
 
 
-class DifferenceWords(Struct):
+class DifferenceDescriptions(Struct):
     """Descriptions of the changed rules and of their effects on the records, in one language."""
 
     rules: list[str]
@@ -75,7 +75,7 @@ class KindDifference(Struct, kw_only=True):
     changed: int = 0
     outcomes: dict[str, int] = {}
     examples: list[ChangedRecord] = []
-    words: dict[str, DifferenceWords] | UnsetType = UNSET
+    words: dict[str, DifferenceDescriptions] | UnsetType = UNSET
     proposed: bool | UnsetType = UNSET
 
 

@@ -15,11 +15,11 @@ from medmost.domain.record import Side
 from medmost.features.common.service import resolve_kinds
 from medmost.features.mappings.amendments import accept_changes, proposed_mappings
 from medmost.features.mappings.diff import count_effects, rule_differences
-from medmost.features.mappings.diff_text import changes_in_words, outcome_in_words
+from medmost.features.mappings.diff_text import describe_changes, describe_outcome
 from medmost.features.mappings.schemas import (
     Applied,
     ApplyMappings,
-    DifferenceWords,
+    DifferenceDescriptions,
     DiffMappings,
     KindDifference,
     KindTable,
@@ -29,7 +29,7 @@ from medmost.features.mappings.schemas import (
 from medmost.features.mappings.tables import tables
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping
-from medmost.mapping.preview import trial_answer, try_record
+from medmost.mapping.preview import trial_result, try_record
 from medmost.mapping.version import changes
 from medmost.operations.progress import Progress
 from medmost.operations.results import Tried
@@ -53,7 +53,7 @@ async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> 
         await remap.finish(app.context, app.database)  # so that all resulting writes are planned
         waiting = await app.database.read(lambda tx: _waiting(tx, app))
         for difference in waiting:
-            _add_words(difference, app.context.kind(difference.kind))
+            _add_descriptions(difference, app.context.kind(difference.kind))
         proposed = await app.database.read(lambda tx: proposed_mappings(tx, app))
         changes = await _compared(app, app.context.mappings | proposed, progress)
         for change in changes:
@@ -74,17 +74,17 @@ async def _compared(app: App, new: dict[str, KindMapping], progress: Progress) -
                 count_effects, cipher=app.context.cipher, old=old, new=new[kind], found=difference
             )
             await app.database.read(count)
-        _add_words(difference, {**app.context.mappings, **new}[kind].kind)
+        _add_descriptions(difference, {**app.context.mappings, **new}[kind].kind)
         differences.append(difference)
     return differences
 
 
-def _add_words(difference: KindDifference, kind: Kind) -> None:
+def _add_descriptions(difference: KindDifference, kind: Kind) -> None:
     """Add Russian and English descriptions of the rule changes and their effects."""
     difference.words = {
-        lang: DifferenceWords(
-            changes_in_words(difference.rules, kind, lang),
-            {outcome: outcome_in_words(outcome, kind, lang) for outcome in difference.outcomes},
+        lang: DifferenceDescriptions(
+            describe_changes(difference.rules, kind, lang),
+            {outcome: describe_outcome(outcome, kind, lang) for outcome in difference.outcomes},
         )
         for lang in ("ru", "en")
     }
@@ -165,4 +165,4 @@ async def try_mapping(app: App, request: TryMapping) -> Tried:
     mapping = app.context.mappings[resolve_kinds(app, request.kind)[0]]
     if request.side not in tuple(Side) or not isinstance(mapping, KindMapping):
         raise Fatal("MM-CLI-SIDE", _("a side is gosuslugi or emias"))
-    return trial_answer(try_record(mapping, Side(request.side), request.document, request.text))
+    return trial_result(try_record(mapping, Side(request.side), request.document, request.text))

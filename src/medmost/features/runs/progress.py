@@ -136,7 +136,7 @@ async def hold_run_lease(app: App, what: runs.RunType, request: AuditNow | Migra
         partial(runs.mark_others_lost, what=what, but=request.run, at=app.context.clock.now())
     )
     stop, delivers = asyncio.Event(), what == "migration" and not app.engine.running
-    renewal = asyncio.create_task(leaders.keep(stop, delivers=delivers))
+    renewal = asyncio.create_task(leaders.run_until(stop, delivers=delivers))
     try:
         yield
     finally:

@@ -117,4 +117,4 @@ def schedule_audit(tx: Transaction, settings: Audit, now: float) -> int | None:
     wish: dict[str, object] = {"repair": True} if settings.repair else {}
     if settings.rotation_days > 1:
         wish["scope"] = "nightly"
-    return runs.ask(tx, "audit", SCHEDULE, wish, now)
+    return runs.enqueue(tx, "audit", SCHEDULE, wish, now)

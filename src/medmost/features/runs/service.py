@@ -52,7 +52,7 @@ async def show_run(app: App, request: ShowRun) -> ReportedRun:
         Fatal: MM-RUN-NONE if the run does not exist.
     """
     what = _parse_run_type(request.what)
-    run = await app.database.read(lambda tx: runs.one(tx, request.id))
+    run = await app.database.read(lambda tx: runs.by_id(tx, request.id))
     if run is None or run.what != what:
         raise _not_found_error(request.id)
     report = await app.database.read(lambda tx: runs.report(tx, request.id))
@@ -89,7 +89,7 @@ async def ask_run(app: App, request: AskRun) -> dict[str, int]:
     def write(tx: Transaction) -> int:
         entry = {"act": f"{what}.ask", "actor": request.actor, **options}
         append_journal_entry(tx, app, entry)
-        return runs.ask(tx, what, request.actor, options, app.context.clock.now())
+        return runs.enqueue(tx, what, request.actor, options, app.context.clock.now())
 
     id_ = await app.database.write(write)
     app.wakeup.ring("runs")
@@ -106,7 +106,7 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
     what, id_, by = _parse_run_type(request.what), request.id, request.by.strip() or request.actor
 
     def write(tx: Transaction) -> str:
-        run = runs.one(tx, id_)
+        run = runs.by_id(tx, id_)
         if run is None or run.what != what:
             raise _not_found_error(id_)
         if run.state != "done" or run.signed_at is not None:
@@ -130,7 +130,7 @@ def _not_found_error(id_: int) -> Fatal:
     return Fatal("MM-RUN-NONE", _("no such run: {id}").format(id=id_))
 
 
-def _response_fields(run: runs.Run, now: float) -> dict[str, Any]:
+def _response_fields(run: runs.RunRow, now: float) -> dict[str, Any]:
     """Convert a stored run to the fields of a `Run` response."""
     fields = msgspec.structs.asdict(run)
     for name in ("asked_at", "started_at", "beat_at", "finished_at", "signed_at"):

@@ -35,7 +35,7 @@ _COLUMNS = (
 )
 
 
-class Run(msgspec.Struct, frozen=True, kw_only=True):
+class RunRow(msgspec.Struct, frozen=True, kw_only=True):
     """A stored run. Times are Unix timestamps."""
 
     id: int
@@ -61,7 +61,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def ask(tx: Transaction, what: RunType, actor: str, wish: dict[str, Any], at: float) -> int:
+def enqueue(tx: Transaction, what: RunType, actor: str, wish: dict[str, Any], at: float) -> int:
     """Queue a run and return its ID. A worker claims it with `take`."""
     json_columns = {"wish": orjson.dumps(wish).decode(), "progress": "{}", "summary": "{}"}
     return insert_returning_id(tx, "run", what=what, state="asked", actor=actor, asked_at=at, **json_columns)
@@ -69,12 +69,12 @@ def ask(tx: Transaction, what: RunType, actor: str, wish: dict[str, Any], at: fl
 
 def start(tx: Transaction, what: RunType, actor: str, wish: dict[str, Any], at: float) -> int:
     """Create a run that starts immediately, and return its ID."""
-    id_ = ask(tx, what, actor, wish, at)
+    id_ = enqueue(tx, what, actor, wish, at)
     _start(tx, id_, at)
     return id_
 
 
-def claim(tx: Transaction, what: RunType, at: float) -> Run | None:
+def claim(tx: Transaction, what: RunType, at: float) -> RunRow | None:
     """Claim and start the oldest queued run of this type. Return None if none is queued."""
     query = (
         "SELECT id FROM run WHERE what = ? AND state = 'asked' ORDER BY id LIMIT 1 /*+ FOR "
@@ -84,7 +84,7 @@ def claim(tx: Transaction, what: RunType, at: float) -> Run | None:
     if row is None:
         return None
     _start(tx, int(row[0]), at)
-    return one(tx, int(row[0]))
+    return by_id(tx, int(row[0]))
 
 
 def _start(tx: Transaction, id_: int, at: float) -> None:
@@ -156,19 +156,19 @@ def sign(tx: Transaction, id_: int, by: str, at: float) -> None:
 
 
 # ---------------------------------------------------------------- reading
-def one(tx: Transaction, id_: int) -> Run | None:
+def by_id(tx: Transaction, id_: int) -> RunRow | None:
     """Return the run with this ID, or None if it does not exist."""
     row = tx.execute(f"SELECT {_COLUMNS} FROM run WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # constants
     return None if row is None else _run_from_row(row)
 
 
-def newest(tx: Transaction, what: RunType, *, before: int | None = None, limit: int = 50) -> list[Run]:
+def newest(tx: Transaction, what: RunType, *, before: int | None = None, limit: int = 50) -> list[RunRow]:
     """Return runs of one type, newest first. If `before` is set, return only runs with a lower ID."""
     query = f"SELECT {_COLUMNS} FROM run WHERE what = ? AND id < ? ORDER BY id DESC LIMIT ?"  # noqa: S608  # constants
     return [_run_from_row(row) for row in tx.execute(query, (what, before or 2**62, limit))]
 
 
-def between(tx: Transaction, what: RunType, since: float, until: float) -> list[Run]:
+def between(tx: Transaction, what: RunType, since: float, until: float) -> list[RunRow]:
     """Return the runs that completed in a period, oldest first."""
     query = (
         f"SELECT {_COLUMNS} FROM run WHERE what = ? AND state = 'done' "  # noqa: S608  # constants
@@ -183,8 +183,8 @@ def report(tx: Transaction, id_: int) -> dict[str, Any] | None:
     return None if row is None or row[0] is None else dict(orjson.loads(zlib.decompress(bytes(row[0]))))
 
 
-def _run_from_row(row: Any) -> Run:
-    fields = dict(zip(Run.__struct_fields__, row, strict=True))
+def _run_from_row(row: Any) -> RunRow:
+    fields = dict(zip(RunRow.__struct_fields__, row, strict=True))
     for name in ("wish", "progress", "summary"):
         fields[name] = orjson.loads(fields[name])
-    return msgspec.convert(fields, Run)
+    return msgspec.convert(fields, RunRow)

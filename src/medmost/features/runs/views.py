@@ -12,7 +12,7 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import AUTO_REFRESH, REPORTS, SETTINGS, STATE, VALUES, Right
 from medmost.features.common.views import kinds_of
-from medmost.features.runs.audit.report import in_words as describe_repair
+from medmost.features.runs.audit.report import describe_repair
 from medmost.features.runs.choices import (
     AUDIT_LABELS,
     PLAN_LABELS,
@@ -136,14 +136,14 @@ async def run(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -
     findings = list(report.get("findings") or [])
     findings += [item for item in report.get("foreign") or [] if item.get("what") == "document_unknown"]
 
-    def plan_in_words(plan: str, kind: str) -> str:
+    def describe_plan(plan: str, kind: str) -> str:
         definition = ports.kinds.get(kind)
         return describe_repair(plan, definition, page_language(request)) if definition else plan
 
     return render_screen(
         request,
         "run.html",
-        plan_in_words=plan_in_words,
+        describe_plan=describe_plan,
         one=details,
         report=report,
         count_rows=_count_rows(report.get("kinds") or {}),

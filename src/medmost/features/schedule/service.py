@@ -33,7 +33,7 @@ from medmost.translation import gettext as _
 async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
     """Return the next poll time of each kind, the current limits and the maintenance windows."""
     now, engine = app.context.clock.now(), app.engine
-    await app.agreed.look()
+    await app.agreed.check()
     finish_times, overrides, last_webhooks, paused = await app.database.read(
         lambda tx: (
             cursors.cycle_finish_times(tx),
@@ -84,7 +84,7 @@ async def read_now(app: App, request: ReadNow) -> dict[str, list[str]]:
         append_journal_entry(tx, app, {"act": "schedule.hurry", "kinds": kinds, "actor": request.actor})
 
     await app.database.write(write)
-    await app.agreed.look()
+    await app.agreed.check()
     return {"hurried": kinds}
 
 
@@ -108,7 +108,7 @@ async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
         )
 
     await app.database.write(write)
-    await app.agreed.look()
+    await app.agreed.check()
     return PlaceLimits(section, values)
 
 
@@ -125,5 +125,5 @@ async def reset_limits(app: App, request: ResetLimits) -> dict[str, str]:
         append_journal_entry(tx, app, {"act": "limits.reset", "place": request.place, "actor": request.actor})
 
     await app.database.write(write)
-    await app.agreed.look()
+    await app.agreed.check()
     return {"place": request.place}

@@ -126,7 +126,7 @@ def _add_counts(count: Count, row: dict[str, Any]) -> None:
     count.people += row["gosuslugi"] + row["emias"]
 
 
-def look(tx: Transaction, context: Context, gate: Gate, kind: str) -> stages.Gate:
+def evaluate(tx: Transaction, context: Context, gate: Gate, kind: str) -> stages.Gate:
     """Evaluate a kind's gate and return each criterion's threshold and value, and the next stage."""
     stage = kind_stages.stages(tx)[kind].stage
     trial = trials.all_trials(tx).get(kind)

@@ -43,11 +43,11 @@ class TrialMonitor:
     async def run(self, stop: asyncio.Event) -> None:
         """Check the trials periodically until `stop` is set."""
         while not stop.is_set():
-            for side, kind in await self.look():
+            for side, kind in await self.check():
                 self._request_poll(side, kind)
             await self.engine.wakeup.wait("trials", CHECK_INTERVAL_SECONDS)
 
-    async def look(self) -> set[tuple[Side, str]]:
+    async def check(self) -> set[tuple[Side, str]]:
         """Run all checks once.
 
         Return the (side, kind) combinations that must be polled before the remaining overdue comparisons can

@@ -74,7 +74,7 @@ async def show_gates(app: App, request: ShowGates) -> list[Gate]:
     kinds = resolve_kinds(app, request.kind)
 
     gates = await app.database.read(
-        lambda tx: [gate.look(tx, app.context, app.config.gate, kind) for kind in kinds]
+        lambda tx: [gate.evaluate(tx, app.context, app.config.gate, kind) for kind in kinds]
     )
     for kind_gate in gates:
         kind_gate.titles = field_titles(app, kind_gate.kind)

@@ -124,7 +124,7 @@ def _check_promotion(tx: Transaction, context: Context, gate: Gate, kind: str, s
                 step=step
             ),
         )
-    evaluation = stage_gate.look(tx, context, gate, kind)
+    evaluation = stage_gate.evaluate(tx, context, gate, kind)
     if not evaluation.open:
         unmet = [condition for condition in evaluation.conditions if not condition.holds]
         raise Fatal(

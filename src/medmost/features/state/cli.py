@@ -122,7 +122,7 @@ def size(json: Json = False, config: Config = None) -> None:
 
     from medmost.store.sizes import sizes
 
-    found = asyncio.run(_look(load_command_config(config), sizes))
+    found = asyncio.run(_query(load_command_config(config), sizes))
     if json:
         out.print_json(msgspec.json.encode(found).decode())
         return
@@ -147,7 +147,7 @@ def retention(json: Json = False, config: Config = None) -> None:
 
     settings = load_command_config(config)
     found = asyncio.run(
-        _look(settings, partial(review, days=msgspec.to_builtins(settings.keep), now=time.time()))
+        _query(settings, partial(review, days=msgspec.to_builtins(settings.keep), now=time.time()))
     )
     if json:
         out.print_json(msgspec.json.encode(found).decode())
@@ -168,7 +168,7 @@ def retention(json: Json = False, config: Config = None) -> None:
     out.print(table)
 
 
-async def _look(config: Settings, look: Callable[[Transaction], T]) -> T:
+async def _query(config: Settings, look: Callable[[Transaction], T]) -> T:
     """Run a read-only query on the state database. This is safe while medmost is running."""
     import sqlite3
 

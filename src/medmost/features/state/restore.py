@@ -22,7 +22,7 @@ from medmost.features.keys.key_file import KeyFile
 from medmost.files.access import inherit_owner, reason, to_file_error
 from medmost.mapping import load_mappings
 from medmost.store import key_ring, settings
-from medmost.store.backends.sqlite_errors import by_its_own_means, file_trouble
+from medmost.store.backends.sqlite_errors import by_its_own_means, translate_file_error
 from medmost.store.backends.sqlite_lock import StateLock
 from medmost.store.recovery_files import Withdrawal
 from medmost.store.schema import upgrade
@@ -73,7 +73,7 @@ def restore_state(config: Config, backup: Path) -> Restored:
             with closing(sqlite3.connect(fresh, isolation_level=None)) as connection:
                 connection.execute("BEGIN IMMEDIATE")
                 present = cipher_of(config)
-                cipher = _opened(connection, [present, *map(Cipher, _former_keys(config))])
+                cipher = _opened(connection, [present, *map(Cipher, _previous_keys(config))])
                 key_ring.rewrap_restored_keys(
                     connection, cipher, present.outside, _keys_of(config, state), time.time()
                 )
@@ -85,7 +85,7 @@ def restore_state(config: Config, backup: Path) -> Restored:
             kept = _set_aside(state)
             os.replace(fresh, state)  # noqa: PTH105  # atomic within a file system
         except (OSError, sqlite3.Error) as error:
-            raise file_trouble(state, error) or _unwritable(state, error) from error
+            raise translate_file_error(state, error) or _unwritable(state, error) from error
         finally:
             for tail in ("", "-wal", "-shm"):
                 fresh.with_name(fresh.name + tail).unlink(missing_ok=True)
@@ -143,7 +143,7 @@ def _opened(connection: sqlite3.Connection, ciphers: Sequence[Cipher]) -> Cipher
     raise key_ring.wrong_key_error()
 
 
-def _former_keys(config: Config) -> list[bytes]:
+def _previous_keys(config: Config) -> list[bytes]:
     """Return the previous keys that `medmost key rotate` saved next to the key file, newest first."""
     scheme, __, name = config.references.get("state.key", "").partition(":")
     return KeyFile(config.folder / name).former() if scheme == "file" else []

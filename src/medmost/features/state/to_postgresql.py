@@ -13,7 +13,7 @@ import psycopg
 from sqlalchemy import Table
 
 from medmost.domain.errors import Fatal
-from medmost.store.backends.postgresql_connection import Server, server_trouble, without_limits
+from medmost.store.backends.postgresql_connection import Server, as_unusable, without_limits
 from medmost.store.schema import upgrade
 from medmost.store.schema.tables import metadata
 from medmost.translation import Message
@@ -47,7 +47,7 @@ def copy_to_postgresql(
                     table.name: _move_table(file, connection, table, told) for table in metadata.sorted_tables
                 }
     except psycopg.Error as error:
-        raise server_trouble(error) from error
+        raise as_unusable(error) from error
     finally:
         server.close()
 
@@ -64,8 +64,8 @@ def _move_table(
     with connection.cursor().copy(f"COPY {table.name} ({names}) FROM STDIN (FORMAT BINARY)") as copy:
         copy.set_types([_COPIED[kind] for kind in kinds])
         for row in file.execute(query):
-            copy.write_row([_given(value, kind) for value, kind in zip(row, kinds, strict=True)])
-    before = _digest(_given_row(row, kinds) for row in file.execute(query))
+            copy.write_row([_converted(value, kind) for value, kind in zip(row, kinds, strict=True)])
+    before = _digest(_converted_row(row, kinds) for row in file.execute(query))
     with connection.cursor(f"moved_{table.name}", binary=True) as cursor:
         cursor.itersize = 5000
         after = _digest(cursor.execute(query))
@@ -87,7 +87,7 @@ def connection_dialect() -> Any:
     return postgresql.dialect()  # type: ignore[no-untyped-call]  # SQLAlchemy's dialects are untyped
 
 
-def _given(value: Any, kind: str) -> Any:
+def _converted(value: Any, kind: str) -> Any:
     """Convert a value to its column's type, which SQLite does not enforce."""
     if value is None:
         return None
@@ -100,8 +100,8 @@ def _given(value: Any, kind: str) -> Any:
     return value
 
 
-def _given_row(row: Iterable[Any], kinds: list[str]) -> tuple[Any, ...]:
-    return tuple(_given(value, kind) for value, kind in zip(row, kinds, strict=True))
+def _converted_row(row: Iterable[Any], kinds: list[str]) -> tuple[Any, ...]:
+    return tuple(_converted(value, kind) for value, kind in zip(row, kinds, strict=True))
 
 
 def _digest(rows: Iterable[Any]) -> tuple[int, int]:

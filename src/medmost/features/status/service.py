@@ -28,7 +28,7 @@ async def sync_now(app: App, request: SyncNow, progress: Progress) -> Synced:
     """Poll both systems immediately, then deliver until the engine is idle."""
     poll_results = await app.engine.poll_once(resolve_kinds(app, request.kind), progress)
     await link_waiting(app)
-    await TrialMonitor(app.engine, app.config.gate).look()
+    await TrialMonitor(app.engine, app.config.gate).check()
     return await deliver_all(app, poll_results, progress)
 
 

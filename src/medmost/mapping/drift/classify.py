@@ -63,7 +63,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
         return f"MM-DRIFT-{self.what.upper()}"
 
 
-def look(
+def classify_record(
     rule: KindRule,
     side: Side,
     shape: LearnedSchema,
@@ -109,7 +109,7 @@ def names_read(rule: KindRule, side: Side) -> frozenset[str]:
     return frozenset(paths)
 
 
-def look_at_types(
+def classify_types(
     rule: KindRule, side: Side, shape: LearnedSchema, doc: Doc, shown: dict[str, str]
 ) -> list[Finding]:
     """Return the findings for values in one record whose type is new for their path."""

@@ -43,11 +43,11 @@ from medmost.store.backends.postgresql_connection import (
     SILENT_SECONDS,
     Server,
     ServerClock,
+    as_unusable,
     contended,
     end_silent,
     name_lost,
     rolled_back,
-    server_trouble,
     unknown_commit,  # fmt: skip
 )
 from medmost.store.backends.postgresql_sql import Statements
@@ -135,10 +135,10 @@ class PostgresqlDatabase(Database):
         The timeout counts from the start of the outage, so that queued units of work do not each wait for it.
         """
         if not server.lost():
-            raise server_trouble(error) from error
+            raise as_unusable(error) from error
         server.down_since = server.down_since or time.monotonic()
         if not self._waits_until(server.down_since + self._patience):
-            raise server_trouble(error, disconnected=True) from error
+            raise as_unusable(error, disconnected=True) from error
         self._pause(0.5)
 
     async def open(self) -> PostgresqlDatabase:
@@ -160,7 +160,7 @@ class PostgresqlDatabase(Database):
             upgrade.upgrade_server(self._writing.connection())
             self.server_identity = postgresql_replication.identity(self._writing.connection())
         except psycopg.Error as error:
-            raise server_trouble(error) from error
+            raise as_unusable(error) from error
 
     def _greet_writer(self, connection: psycopg.Connection) -> None:
         self._verify_history(connection)
@@ -244,14 +244,14 @@ class PostgresqlDatabase(Database):
                 if conflicts == TRIES or (self._impatient and isinstance(error, errors.LockNotAvailable)):
                     raise contended(error) from error
                 if isinstance(error, errors.LockNotAvailable):
-                    self._free_the_way()
+                    self._terminate_blockers()
                 self._pause(0.005 * 2 ** min(conflicts, 7))
             except psycopg.Error as error:
                 self._await_reconnect(self._writing, error)
             finally:
                 self._writing.end_outage_if_connected()
 
-    def _free_the_way(self) -> None:
+    def _terminate_blockers(self) -> None:
         """Terminate stalled transactions after a lock timeout, because the lock holder may be suspended.
 
         If the connection is lost here, the next attempt reconnects.
@@ -265,7 +265,7 @@ class PostgresqlDatabase(Database):
         If this raises an exception, either nothing was committed or the outcome is unknown (Unusable).
         """
         connection = self._writing.connection()
-        self._clock.look(connection)
+        self._clock.check(connection)
         old_releases = self._check_old_releases(connection)
 
         def take_roll() -> None:

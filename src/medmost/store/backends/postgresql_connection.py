@@ -161,7 +161,7 @@ class ServerClock:
     def now(self) -> float:
         return time.time() if self._ahead is None else time.monotonic() + self._ahead
 
-    def look(self, connection: psycopg.Connection) -> None:
+    def check(self, connection: psycopg.Connection) -> None:
         """Resynchronize with the server periodically, ignoring differences within the round-trip time."""
         started = time.monotonic()
         if self._ahead is not None and started - self._looked < self.AGAIN:
@@ -211,7 +211,7 @@ def _session_pid(connection: psycopg.Connection) -> int:
     return int(row[0])
 
 
-def server_trouble(error: psycopg.Error, *, disconnected: bool = False) -> BaseException:
+def as_unusable(error: psycopg.Error, *, disconnected: bool = False) -> BaseException:
     """Translate an operational error to Unusable. Return other errors, such as invalid SQL, unchanged."""
     if isinstance(error, _FULL):
         return Unusable(
@@ -219,7 +219,7 @@ def server_trouble(error: psycopg.Error, *, disconnected: bool = False) -> BaseE
             _(
                 "the PostgreSQL server cannot write to the database ({words}): "
                 "check the free space on its disk"
-            ).format(words=_words(error)),
+            ).format(words=_error_summary(error)),
         )
     if disconnected or isinstance(
         error, (psycopg.OperationalError, errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction)
@@ -229,7 +229,7 @@ def server_trouble(error: psycopg.Error, *, disconnected: bool = False) -> BaseE
             _(
                 "the PostgreSQL server is not accepting queries ({words}): "
                 "check state.url, the server and the database user's privileges"
-            ).format(words=_words(error)),
+            ).format(words=_error_summary(error)),
         )
     return error
 
@@ -239,7 +239,7 @@ def contended(error: psycopg.Error) -> Unusable:
         "MM-STATE-CONTENDED",
         _(
             "other transactions have locked state rows for too long ({words}): check the locks on the server"
-        ).format(words=_words(error)),
+        ).format(words=_error_summary(error)),
     )
 
 
@@ -288,11 +288,11 @@ def unknown_commit(error: psycopg.Error) -> Unusable:
         _(
             "it is unknown whether the PostgreSQL server applied the last commit ({words}): "
             "check the result before you repeat the action"
-        ).format(words=_words(error)),
+        ).format(words=_error_summary(error)),
     )
 
 
-def _words(error: psycopg.Error) -> str:
+def _error_summary(error: psycopg.Error) -> str:
     """Return the first line of the error message. Later lines may contain data values."""
     lines = str(error).strip().splitlines()
     return lines[0] if lines else type(error).__name__

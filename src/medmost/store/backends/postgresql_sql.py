@@ -74,7 +74,7 @@ AT_ONCE = 250
 
 
 @lru_cache(64)
-def in_one_go(query: str) -> tuple[str, tuple[str, ...]] | None:
+def as_bulk_insert(query: str) -> tuple[str, tuple[str, ...]] | None:
     """Rewrite a multi-row insert as a single statement with one array per column.
 
     Return the statement and the column types, or None if the query is not an insert into `IN_SETS`.
@@ -99,29 +99,29 @@ acceptable for a few rows, but too slow for a page of records.
 """
 
 
-class _Answer:
+class _LazyResult:
     """The lazy result of a pipelined statement. It waits for the server only when it is accessed."""
 
     def __init__(self, cursor: psycopg.Cursor, wait: Callable[[], None]) -> None:
         self._cursor, self._wait = cursor, wait
 
-    def _answered(self) -> psycopg.Cursor:
+    def _completed(self) -> psycopg.Cursor:
         if self._cursor.pgresult is None:
             self._wait()
         return self._cursor
 
     def fetchone(self) -> Any:
-        return self._answered().fetchone()
+        return self._completed().fetchone()
 
     def fetchall(self) -> list[Any]:
-        return self._answered().fetchall()
+        return self._completed().fetchall()
 
     @property
     def rowcount(self) -> int:
-        return self._answered().rowcount
+        return self._completed().rowcount
 
     def __iter__(self) -> Iterator[Any]:
-        return iter(self._answered())
+        return iter(self._completed())
 
 
 class Statements:
@@ -158,11 +158,13 @@ class Statements:
         text = in_postgresql(text, self._writing)
         self._wrote = self._wrote or not text.startswith("SELECT")
         prepare = False if any(number > LONG for _, number in groups) else None
-        return _Answer(self._connection.execute(text, parameters, binary=True, prepare=prepare), self._wait)
+        return _LazyResult(
+            self._connection.execute(text, parameters, binary=True, prepare=prepare), self._wait
+        )
 
     def executemany(self, query: str, rows: Iterable[Sequence[Any]], /) -> None:
         self._wrote = True
-        bulk_insert, remaining = in_one_go(query), iter(rows)
+        bulk_insert, remaining = as_bulk_insert(query), iter(rows)
         while batch := list(islice(remaining, AT_ONCE)):
             if bulk_insert is None or len(batch) == 1:
                 self._connection.cursor().executemany(in_postgresql(query, self._writing), batch)

@@ -20,7 +20,7 @@ from medmost.domain.errors import Unusable
 from medmost.files.access import inherit_owner, make_directory
 from medmost.store import rollback
 from medmost.store.backends.sqlite_backup import back_up
-from medmost.store.backends.sqlite_errors import damaged, file_trouble, is_io_error
+from medmost.store.backends.sqlite_errors import damaged, is_io_error, translate_file_error
 from medmost.store.database import Database, T, Work
 from medmost.store.schema import upgrade
 
@@ -121,7 +121,7 @@ class SqliteDatabase(Database):
             connection.execute("COMMIT")
         except BaseException as error:
             if is_io_error(error):
-                self._failed = file_trouble(self.path, error)
+                self._failed = translate_file_error(self.path, error)
             if connection.in_transaction:
                 connection.execute("ROLLBACK")
             _let_go(error)
@@ -141,7 +141,7 @@ class SqliteDatabase(Database):
         try:
             return run(*given)
         except sqlite3.Error as error:
-            file_error = file_trouble(self.path, error)
+            file_error = translate_file_error(self.path, error)
             if file_error is None:
                 raise
             raise file_error from error

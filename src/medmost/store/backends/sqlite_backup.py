@@ -97,7 +97,7 @@ def _remove(path: Path, suffixes: tuple[str, ...]) -> None:
         Path(f"{path}{suffix}").unlink(missing_ok=True)
 
 
-def keep_before_update(state: Path) -> Path:
+def back_up_before_upgrade(state: Path) -> Path:
     """Back up the database to its own directory before an upgrade, and return the backup's path.
 
     The copy gets its final name only after it is complete.

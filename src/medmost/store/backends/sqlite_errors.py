@@ -20,7 +20,7 @@ _UNUSABLE = {
 }
 
 
-def file_trouble(path: Path, error: BaseException | None) -> Unusable | None:
+def translate_file_error(path: Path, error: BaseException | None) -> Unusable | None:
     """Return an Unusable error for a corrupt, locked or inaccessible file, and otherwise None."""
     code = getattr(error, "sqlite_errorcode", 0) & 0xFF  # the primary result code, without the extended bits
     if code in _DAMAGED:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from medmost.domain.errors import Fatal
-from medmost.store.backends.sqlite_backup import keep_before_update
+from medmost.store.backends.sqlite_backup import back_up_before_upgrade
 from medmost.store.backends.sqlite_lock import updating
 from medmost.translation import gettext as _
 
@@ -56,7 +56,7 @@ def upgrade(path: Path, *, keep_copy: bool = True) -> None:
         return
     with updating(path):
         if keep_copy and current is not None and current < newest():
-            keep_before_update(path)
+            back_up_before_upgrade(path)
         _migrate(path, current)
 
 

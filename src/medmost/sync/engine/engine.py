@@ -112,7 +112,7 @@ class Engine:
             partial(self._housekeeping_loop, stop, may_lead="schedule" in roles), stop
         )
         loops = [_cancel_on_stop(housekeeping_loop, stop), self._wake_on_stop(stop)]
-        loops.append(self.leaders.keep(stop, delivers="deliver" in roles, polls="poll" in roles))
+        loops.append(self.leaders.run_until(stop, delivers="deliver" in roles, polls="poll" in roles))
         loops.append(failures.restarting(partial(remap.run, self.context, self.database, stop), stop))
         if "deliver" in roles:
             loops += [deliverer.run(stop) for deliverer in self.deliverers.values()]
@@ -126,8 +126,8 @@ class Engine:
         if self.relay is not None and "relay" in roles:
             loops.append(self.relay.run(stop))
         self.running = True
-        await self._clock_monitor.look()  # must run before any deadline is stored using the current time
-        await _cancel_on_stop(self._environment_guard.look(), stop)  # must run before anything is sent
+        await self._clock_monitor.check()  # must run before any deadline is stored using the current time
+        await _cancel_on_stop(self._environment_guard.check(), stop)  # must run before anything is sent
         tasks = [asyncio.create_task(loop) for loop in loops]
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
@@ -221,7 +221,7 @@ class Engine:
                         await lists.start(kind, partial(poll_kind, side, kind))
                 return {(side, kind): result for kind, result in (await lists.results()).items()}
 
-        await self._environment_guard.look()
+        await self._environment_guard.check()
         results: dict[tuple[Side, str], PollResult] = {}
         for result in await asyncio.gather(*(poll_side(side) for side in BOTH)):
             results |= result
@@ -309,8 +309,8 @@ class Engine:
 
     async def _watch_loop(self, side: Side, stop: asyncio.Event) -> None:
         while not stop.is_set():
-            await self._clock_monitor.look()
-            await self.presence.look(side)
+            await self._clock_monitor.check()
+            await self.presence.check(side)
             if side in self.pending_reads and self.reachable[side]:
                 await self._read_pending_records(side)
             await self.wakeup.wait(f"watch.{side}", WATCH_SECONDS)
@@ -329,8 +329,8 @@ class Engine:
             await housekeeping.checkpoint(self.context, self.database)
             if is_leader := may_lead and await leader.leads():
                 await housekeeping.run_housekeeping(self.context, self.database, leader)
-            await self._environment_guard.look()
-            if is_leader and await self.freshness.look(self.presence.since()):
+            await self._environment_guard.check()
+            if is_leader and await self.freshness.check(self.presence.since()):
                 self.wakeup.ring("notify")
             for side in BOTH if is_leader else ():
                 await self._read_pending_records(side)

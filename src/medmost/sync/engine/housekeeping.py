@@ -94,7 +94,7 @@ class ClockMonitor:
         # The size of the last rollback and the monotonic time at which it was detected.
         self._offset_seconds, self._detected_at = 0.0, -CLOCK_PROPAGATION_SECONDS
 
-    async def look(self) -> None:
+    async def check(self) -> None:
         """Compare the wall clock with the monotonic clock, or on the first call with the last stored time."""
         now, monotonic = self._context.clock.now(), asyncio.get_running_loop().time()
         last_check, self._last_check = self._last_check, (now, monotonic)

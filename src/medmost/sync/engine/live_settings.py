@@ -84,7 +84,7 @@ class LiveSettings:
         self._changes: Mapping[str, Change] = {}
         self._poll_request: str | None = None
 
-    async def look(self) -> None:
+    async def check(self) -> None:
         """Apply the overrides and poll requests that were stored since the last call."""
         overrides, poll_request = await self._engine.database.read(
             lambda tx: (changes(tx), settings.setting(tx, POLL_REQUEST_KEY))
@@ -122,16 +122,16 @@ class LiveSettings:
         ):
             self._engine.systems[side].set_limit(system_config.per_minute)
 
-    async def keep(self, stop: asyncio.Event, every: float = RELOAD_SECONDS) -> None:
+    async def run_until(self, stop: asyncio.Event, every: float = RELOAD_SECONDS) -> None:
         """Poll for changes made by other processes until `stop` is set.
 
         Return immediately if the database is not shared, because the code that changes a limit then applies
         the change itself.
         """
         while self._engine.database.shared and not stop.is_set():
-            await self.look()
+            await self.check()
             if self._mappings is not None:
-                await self._mappings.look()
+                await self._mappings.check()
             await self._engine.database.write(lambda tx: reload_holds(tx, self._engine.context))
             try:
                 await asyncio.wait_for(stop.wait(), every)

@@ -40,7 +40,7 @@ class AmendedMappings:
         self._file_mappings: Mapping[str, KindMapping] = dict(context.mappings)
         self._applied: list[Amendment] = []
 
-    async def look(self) -> None:
+    async def check(self) -> None:
         """Rebuild the mappings if the amendments have changed since the last call."""
         active = [amendment for amendment in await self._database.read(amendments) if amendment.holds]
         if active == self._applied:

@@ -87,7 +87,7 @@ class OutageMonitor:
         """Renew the webhook subscription at the next check, as after an outage."""
         self._subscribed.discard(side)
 
-    async def look(self, side: Side) -> None:
+    async def check(self, side: Side) -> None:
         """Probe the system if a health check is due, and subscribe to its webhooks if necessary.
 
         The probe detects the start and the end of an outage even if no other requests are being sent.

@@ -174,7 +174,7 @@ class Freshness:
         """Return the age in seconds at which polled data is considered stale."""
         return max(FRESHNESS_TARGET_SECONDS, 1.1 * self.pace.most) + self._grace_seconds
 
-    async def look(self, since: Mapping[Side, float | None]) -> bool:
+    async def check(self, since: Mapping[Side, float | None]) -> bool:
         """Emit an event for each kind that became stale or fresh. Return whether any event was emitted.
 
         `since` contains the time since which each system has been available. The value is None for an

@@ -7,14 +7,14 @@ from collections.abc import Mapping
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Side
 from medmost.store import settings
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.database import Database
 from medmost.store.leader import Leader, Leaders
 from medmost.store.records import refs
 from medmost.store.transaction import Transaction
 
 
-class StateClock(Clock):
+class StateClock(StoreClock):
     """A clock that returns the time of the state database (`Database.now`)."""
 
     def __init__(self, database: Database) -> None:

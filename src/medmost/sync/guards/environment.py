@@ -58,7 +58,7 @@ class EnvironmentGuard:
         self._canaries = dict(canaries or {})
         self._environment = environment
 
-    async def look(self) -> None:
+    async def check(self) -> None:
         """Check every environment marker and canary once."""
         if self._environment:
             await self._check_markers()

@@ -22,11 +22,11 @@ from medmost.mapping.drift.classify import (
     LEAST_RUN,
     Finding,
     What,
+    classify_record,
+    classify_types,
     formats_for,
     is_lost,
     lacking,
-    look,
-    look_at_types,
     source_paths,
     unknown_places,
 )
@@ -85,7 +85,9 @@ def _check_page(work: UnitOfWork, where: SideKind, page: list[MappedObservation]
     _count_cleared_fields(work, where, profile, previous, lost)
     moved = _moved_to(work, where) if new_signatures else frozenset()
     for signature, doc in new_signatures.items():
-        for finding in look(rule, side, profile.shape, system_members, doc, profile.known[signature], moved):
+        for finding in classify_record(
+            rule, side, profile.shape, system_members, doc, profile.known[signature], moved
+        ):
             record_finding(work, where, finding)
     invalid_docs = [
         (doc, places(doc))
@@ -93,7 +95,7 @@ def _check_page(work: UnitOfWork, where: SideKind, page: list[MappedObservation]
         if mapped.reading and mapped.reading.problems
     ]
     for doc, paths in [*profile.types(docs), *invalid_docs]:
-        for finding in look_at_types(rule, side, profile.shape, doc, paths):
+        for finding in classify_types(rule, side, profile.shape, doc, paths):
             record_finding(work, where, finding)
     _count_missing(work, where, profile, page, signatures, lost)
     _count_invalid(work, where, rule, page)

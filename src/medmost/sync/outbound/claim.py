@@ -37,7 +37,7 @@ from medmost.sync.guards.held_releases import tasks
 from medmost.sync.guards.patient import is_for_this_patient, quarantine
 from medmost.sync.guards.ping_pong import detect_ping_pong
 from medmost.sync.outbound.create_search import CreateSearch
-from medmost.sync.outbound.send import Request
+from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import drop_past_creates, replan
@@ -80,7 +80,7 @@ SLOT_RECHECK_SECONDS = 0.25
 class Claimed(NamedTuple):
     """The requests prepared by a claim. `more` is True if another claim may find work immediately."""
 
-    requests: list[Request]
+    requests: list[OutboundRequest]
     more: bool
 
 
@@ -276,7 +276,7 @@ def _prepare_request(
     stages: Mapped[str, Stage],
     polled_kinds: Container[str],
     search: CreateSearch,
-) -> Request | None:
+) -> OutboundRequest | None:
     """Build the request for a claimed delivery, or return None if there is nothing to send now.
 
     `polled_kinds` contains the kinds for which this side has completed a full polling cycle. Until then, it
@@ -335,7 +335,7 @@ def _revoke_exemption(work: UnitOfWork, claimed: Delivery) -> bool:
     return True
 
 
-def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side) -> Request:
+def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side) -> OutboundRequest:
     """Prepare the read-back that follows an unconfirmed write (rule: look-before-repeat).
 
     After the read-back, a create may be resent unchanged, unless its source record has since reached a final
@@ -365,7 +365,7 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
 
 def _prepare_write(
     work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side, merged: MergeResult
-) -> Request | None:
+) -> OutboundRequest | None:
     """Build and record the write that the merge requires. Return None if a guard blocks it."""
     pair = row.pair
     planned, state = merged.writes[side], pair.side(side)
@@ -435,14 +435,14 @@ def _build_request(
     only_look: bool,
     ended: bool,
     base: Doc | None = None,
-) -> Request:
-    """Build the `Request` for a recorded write. `base` is the document on which an update is based."""
+) -> OutboundRequest:
+    """Build the `OutboundRequest` for a recorded write. `base` is the document on which an update is based."""
     state, mapping = row.pair.side(side), work.context.mappings[row.pair.kind]
     kind, natural = mapping.kind, None
     remote = kind.is_remote(side)
     if sent.op == "create":
         natural = mapping.write(side, {name: sent.fields.get(name) for name in mapping.kind.key}, None)
-    return Request(
+    return OutboundRequest(
         pair=row.pair.id,
         side=side,
         kind=row.pair.kind,

@@ -25,7 +25,7 @@ from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed, claim
 from medmost.sync.outbound.failed_deliveries import hold_delivery
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.schema_check import SchemaCheck
-from medmost.sync.outbound.send import MatchType, Outcome, Request, not_sent, send
+from medmost.sync.outbound.send import MatchType, OutboundRequest, Outcome, not_sent, send
 from medmost.sync.outbound.send_slots import SendSlots
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
@@ -140,7 +140,7 @@ class Deliverer:
         if not task.cancelled() and task.exception() is not None:
             self._task_error = task.exception()
 
-    async def _execute(self, request: Request) -> None:
+    async def _execute(self, request: OutboundRequest) -> None:
         try:
             outcome = await send(
                 request, self.system, self._classify_match, self.context.clock.now, self._schema_check
@@ -150,7 +150,7 @@ class Deliverer:
         finally:
             self._slots.landed(request, self.context.clock.now())
 
-    async def send_now(self, request: Request, until: float) -> Outcome:
+    async def send_now(self, request: OutboundRequest, until: float) -> Outcome:
         """Send an interactive request immediately, bypassing the send slots.
 
         The caller that claimed the delivery must process the result. All calls end by `until` (monotonic
@@ -166,7 +166,7 @@ class Deliverer:
                 "interactive",
             )
 
-    async def _classify_match(self, request: Request, record: Observation) -> MatchType:
+    async def _classify_match(self, request: OutboundRequest, record: Observation) -> MatchType:
         """Classify a record returned by a search as this pair's own, a duplicate or unrelated.
 
         A record that is bound to another pair never belongs to this pair. Any other record does if it has the

@@ -26,7 +26,7 @@ from medmost.sync.inbound.find_pair import replace_adopted
 from medmost.sync.inbound.ingest import ingest_record
 from medmost.sync.inbound.policy_changes import match_changed_policies
 from medmost.sync.inbound.restored_records import reconcile_history
-from medmost.sync.outbound.send import Outcome, Request
+from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs import slot_waits, swaps
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
@@ -138,7 +138,9 @@ def _apply_result(
 
 
 # ---------------------------------------------------------------- write responses
-def _handle_success(work: UnitOfWork, row: PairRow, request: Request, observed: MappedObservation) -> None:
+def _handle_success(
+    work: UnitOfWork, row: PairRow, request: OutboundRequest, observed: MappedObservation
+) -> None:
     """Update the baseline of exactly the fields that a successful write sent (rule: settle-per-field)."""
     observation, side = observed.observation, request.side
     previous_fields = row.pair.side(side).now
@@ -168,7 +170,7 @@ def _handle_success(work: UnitOfWork, row: PairRow, request: Request, observed: 
 
 
 def _quarantine_if_wrong_patient(
-    work: UnitOfWork, row: PairRow, request: Request, observed: MappedObservation
+    work: UnitOfWork, row: PairRow, request: OutboundRequest, observed: MappedObservation
 ) -> bool:
     """Quarantine the pair if the response contains another patient's record (rule: patient-stays).
 
@@ -185,7 +187,9 @@ def _quarantine_if_wrong_patient(
     return True
 
 
-def _handle_wrong_record(work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery) -> None:
+def _handle_wrong_record(
+    work: UnitOfWork, row: PairRow, request: OutboundRequest, delivery: Delivery
+) -> None:
     """Handle a response for the wrong record by scheduling a read-back to verify the write.
 
     A pair that contains patient data is also quarantined (rule: patient-stays).
@@ -233,7 +237,7 @@ def _apply_known_tombstone(work: UnitOfWork, row: PairRow, side: Side, observati
 
 
 def _handle_deferred(
-    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, outcome: Outcome
+    work: UnitOfWork, row: PairRow, request: OutboundRequest, delivery: Delivery, outcome: Outcome
 ) -> None:
     """Handle a write that has neither completed nor failed."""
     if outcome.unready is None:
@@ -243,7 +247,7 @@ def _handle_deferred(
 
 
 def _handle_accepted(
-    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, accepted: Accepted
+    work: UnitOfWork, row: PairRow, request: OutboundRequest, delivery: Delivery, accepted: Accepted
 ) -> None:
     """Handle a write that the system accepted for asynchronous processing.
 
@@ -264,7 +268,7 @@ def _handle_accepted(
 
 
 def _handle_unready(
-    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, unready: Unready
+    work: UnitOfWork, row: PairRow, request: OutboundRequest, delivery: Delivery, unready: Unready
 ) -> None:
     """Postpone a delivery until a user provides a missing prerequisite.
 
@@ -279,7 +283,11 @@ def _handle_unready(
 
 # ---------------------------------------------------------------- read-backs
 def _handle_read_back(
-    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, observed: MappedObservation | None
+    work: UnitOfWork,
+    row: PairRow,
+    request: OutboundRequest,
+    delivery: Delivery,
+    observed: MappedObservation | None,
 ) -> None:
     """Handle the result of a read-back. `observed` is None if the system did not find the record."""
     side, pair = request.side, row.pair
@@ -320,7 +328,7 @@ def _handle_read_back(
     replan(work, row)
 
 
-def _handle_not_found(work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery) -> None:
+def _handle_not_found(work: UnitOfWork, row: PairRow, request: OutboundRequest, delivery: Delivery) -> None:
     """Handle a search that found no record for an unconfirmed create.
 
     Until its deadline, the create may still be applied. After that, it is treated as never applied.
@@ -338,7 +346,9 @@ def _handle_not_found(work: UnitOfWork, row: PairRow, request: Request, delivery
     replan(work, row)
 
 
-def _handle_missing_target(work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery) -> None:
+def _handle_missing_target(
+    work: UnitOfWork, row: PairRow, request: OutboundRequest, delivery: Delivery
+) -> None:
     """Retry an update whose record the system did not find, and then hold it for review. Nothing was sent."""
     row.pair.side(request.side).sent = None
     if wait_with_backoff(work, row, delivery, WaitReason.MISSING, MAX_TEMPORARY_ATTEMPTS):
@@ -350,7 +360,9 @@ def _handle_missing_target(work: UnitOfWork, row: PairRow, request: Request, del
     replan(work, row)
 
 
-def _handle_duplicate_key(work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery) -> None:
+def _handle_duplicate_key(
+    work: UnitOfWork, row: PairRow, request: OutboundRequest, delivery: Delivery
+) -> None:
     """Handle a create whose natural key is used by another pair's record in the target system.
 
     That record may release the key, so the create is retried several times before it is held for manual
@@ -380,7 +392,11 @@ def _handle_duplicate_key(work: UnitOfWork, row: PairRow, request: Request, deli
 
 
 def _handle_schema_change(
-    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, observed: MappedObservation | None
+    work: UnitOfWork,
+    row: PairRow,
+    request: OutboundRequest,
+    delivery: Delivery,
+    observed: MappedObservation | None,
 ) -> None:
     """Handle a record that has the expected version but a different schema (rule: current-form).
 
@@ -402,7 +418,7 @@ def _handle_schema_change(
 def _handle_transient_error(
     work: UnitOfWork,
     row: PairRow,
-    request: Request,
+    request: OutboundRequest,
     delivery: Delivery,
     error: Transient,
     jitter: Callable[[], float],
@@ -436,7 +452,7 @@ def _handle_transient_error(
 def _handle_possibly_in_progress(
     work: UnitOfWork,
     row: PairRow,
-    request: Request,
+    request: OutboundRequest,
     delivery: Delivery,
     rejection: Refused,
     min_delay_seconds: float,
@@ -455,7 +471,7 @@ def _handle_possibly_in_progress(
 
 
 def _handle_rejection(
-    work: UnitOfWork, row: PairRow, request: Request, delivery: Delivery, error: Refused
+    work: UnitOfWork, row: PairRow, request: OutboundRequest, delivery: Delivery, error: Refused
 ) -> None:
     """Handle a definite rejection.
 
@@ -475,7 +491,7 @@ def _handle_rejection(
     means: str | None = error.means
     if means == swaps.DUPLICATE and kind.releases_key and request.op == "put" and side is Side.GOSUSLUGI:
         means = slot_waits.SLOT_TAKEN  # by another visit of the same patient
-    if swaps.must_make_way(work, row, side, sent, means):
+    if swaps.must_be_recreated(work, row, side, sent, means):
         pair.side(side).makes_way = True
         work.drop_delivery(pair.id, side)
         replan(work, row)

@@ -24,7 +24,7 @@ from medmost.translation import gettext as _
 FATAL_RETRY_SECONDS = 15.0
 
 
-class Request(msgspec.Struct, kw_only=True):
+class OutboundRequest(msgspec.Struct, kw_only=True):
     """A claimed delivery and the write that was computed for it."""
 
     pair: int
@@ -56,7 +56,7 @@ class Request(msgspec.Struct, kw_only=True):
 class Outcome(msgspec.Struct, kw_only=True):
     """The result of a request. `settle` handles each type of result."""
 
-    flight: Request
+    flight: OutboundRequest
     what: SendResult
     seen: Observation | None = None
     error: Transient | Refused | None = None
@@ -64,7 +64,7 @@ class Outcome(msgspec.Struct, kw_only=True):
     accepted: Accepted | None = None
 
 
-def not_sent(request: Request) -> Outcome:
+def not_sent(request: OutboundRequest) -> Outcome:
     """Return the outcome for a request that was never sent, so that the retry starts from scratch."""
     return Outcome(flight=request, what=SendResult.WAIT, error=local_limit_error(request.side))
 
@@ -72,7 +72,7 @@ def not_sent(request: Request) -> Outcome:
 MatchType = Literal["ours", "twin", "stranger"]
 
 
-MatchClassifier = Callable[[Request, Observation], Awaitable[MatchType]]
+MatchClassifier = Callable[[OutboundRequest, Observation], Awaitable[MatchType]]
 
 
 """A function that classifies a record returned by a search.
@@ -83,7 +83,7 @@ A record that is bound to another pair is never adopted (rule: one-pair-per-reco
 
 
 async def send(
-    request: Request,
+    request: OutboundRequest,
     system: System,
     classify: MatchClassifier,
     now: Callable[[], float],
@@ -110,7 +110,7 @@ async def send(
 
 
 async def _send(
-    request: Request,
+    request: OutboundRequest,
     system: System,
     classify: MatchClassifier,
     now: Callable[[], float],
@@ -132,7 +132,7 @@ async def _send(
         return await _handle_rejection(request, system, classify, error)
 
 
-def _retry_later(request: Request, error: Fatal | Stale) -> Outcome:
+def _retry_later(request: OutboundRequest, error: Fatal | Stale) -> Outcome:
     """Return an outcome that postpones the delivery, because nothing was written and a retry may succeed.
 
     If the system rejects the credentials, the delivery waits until an operator fixes them. A create or a
@@ -143,7 +143,7 @@ def _retry_later(request: Request, error: Fatal | Stale) -> Outcome:
 
 
 async def _create(
-    request: Request, system: System, classify: MatchClassifier, now: Callable[[], float]
+    request: OutboundRequest, system: System, classify: MatchClassifier, now: Callable[[], float]
 ) -> Outcome:
     """Search for an existing record if one may exist, and create the record if there is none."""
     existing = await _find_existing(request, system, classify) if request.search_first else None
@@ -157,7 +157,9 @@ async def _create(
     return await _write(request, system)
 
 
-async def _find_existing(request: Request, system: System, classify: MatchClassifier) -> Outcome | None:
+async def _find_existing(
+    request: OutboundRequest, system: System, classify: MatchClassifier
+) -> Outcome | None:
     """Search for the record by origin ID (if a create was sent before), then by natural key.
 
     Return None if neither the record nor a duplicate exists.
@@ -177,7 +179,7 @@ async def _find_existing(request: Request, system: System, classify: MatchClassi
 
 
 async def _update_or_delete(
-    request: Request, system: System, now: Callable[[], float], schema_check: SchemaCheck | None
+    request: OutboundRequest, system: System, now: Callable[[], float], schema_check: SchemaCheck | None
 ) -> Outcome:
     """Update or delete a known record.
 
@@ -213,7 +215,7 @@ async def _update_or_delete(
         return _checked_outcome(request, SendResult.SEEN, await system.read(request.kind, request.ref))
 
 
-def _is_unexpected(request: Request, current: Observation) -> bool:
+def _is_unexpected(request: OutboundRequest, current: Observation) -> bool:
     """Return whether the record is not the expected one in a way that a version check would miss.
 
     A restored system reuses version numbers, so a conditional write can succeed on a different edit or on
@@ -226,7 +228,7 @@ def _is_unexpected(request: Request, current: Observation) -> bool:
     return order != 0 or (check is not None and current.doc is not None and check(current.doc))
 
 
-def _checked_outcome(request: Request, result: SendResult, record: Observation | None) -> Outcome:
+def _checked_outcome(request: OutboundRequest, result: SendResult, record: Observation | None) -> Outcome:
     """Return the outcome for a response, or `OTHER` if it does not contain the requested record."""
     wrong_record = record is not None and record.ref != request.ref
     return (
@@ -236,7 +238,7 @@ def _checked_outcome(request: Request, result: SendResult, record: Observation |
     )
 
 
-async def _write(request: Request, system: System) -> Outcome:
+async def _write(request: OutboundRequest, system: System) -> Outcome:
     assert request.doc is not None
     response = await system.write(
         Write(
@@ -261,7 +263,7 @@ async def _write(request: Request, system: System) -> Outcome:
 
 
 async def _handle_rejection(
-    request: Request, system: System, classify: MatchClassifier, error: Refused
+    request: OutboundRequest, system: System, classify: MatchClassifier, error: Refused
 ) -> Outcome:
     """Search again after a rejected create (rule: look-before-repeat).
 

@@ -10,7 +10,7 @@ from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 
 from medmost.domain.bulkheads import PREFETCH_PER_SLOT, Bulkheads, SlotsSnapshot
-from medmost.sync.outbound.send import Request
+from medmost.sync.outbound.send import OutboundRequest
 
 
 class SendSlots:
@@ -19,8 +19,8 @@ class SendSlots:
     def __init__(self, number: int) -> None:
         self._max_in_flight = number
         self._bulkheads = Bulkheads(number)
-        self._queued: dict[str, deque[Request]] = {}
-        self._in_flight: dict[int, tuple[Request, float]] = {}  # pair ID -> (request, start time)
+        self._queued: dict[str, deque[OutboundRequest]] = {}
+        self._in_flight: dict[int, tuple[OutboundRequest, float]] = {}  # pair ID -> (request, start time)
         self._patient_counts: Counter[bytes] = Counter()
 
     def __len__(self) -> int:
@@ -45,14 +45,14 @@ class SendSlots:
             for request in requests
         }
 
-    def enqueue(self, requests: Iterable[Request]) -> None:
+    def enqueue(self, requests: Iterable[OutboundRequest]) -> None:
         """Add newly claimed requests to the queue."""
         for request in requests:
             self._queued.setdefault(request.kind, deque()).append(request)
             if request.patient is not None:
                 self._patient_counts[request.patient] += 1
 
-    def leaving(self, now: float) -> Iterator[Request]:
+    def leaving(self, now: float) -> Iterator[OutboundRequest]:
         """Yield the requests that can be sent now, assigning a connection to each."""
         for kind in list(self._queued):
             requests, other_kinds = self._queued[kind], self._bulkheads.others(kind, self._queued)
@@ -68,13 +68,13 @@ class SendSlots:
             if not requests:
                 del self._queued[kind]
 
-    def landed(self, request: Request, now: float) -> None:
+    def landed(self, request: OutboundRequest, now: float) -> None:
         """Release the connection of a completed request."""
         _, started_at = self._in_flight.pop(request.pair)
         self._bulkheads.finish_request(request.kind, started_at, now)
         self._decrement_patient_count(request)
 
-    def release_queued(self, now: float, *, all_of_them: bool = False) -> list[Request]:
+    def release_queued(self, now: float, *, all_of_them: bool = False) -> list[OutboundRequest]:
         """Remove and return the queued requests of kinds that have become slow, to free capacity.
 
         If `all_of_them` is true, remove and return all queued requests.
@@ -85,7 +85,7 @@ class SendSlots:
             self._decrement_patient_count(request)
         return released
 
-    def _decrement_patient_count(self, request: Request) -> None:
+    def _decrement_patient_count(self, request: OutboundRequest) -> None:
         if request.patient is not None:
             self._patient_counts[request.patient] -= 1
             if not self._patient_counts[request.patient]:

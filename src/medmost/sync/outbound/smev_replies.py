@@ -22,7 +22,7 @@ from medmost.store.leader import Leadership
 from medmost.store.records import deliveries, inbox, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.results import apply_results
-from medmost.sync.outbound.send import Outcome, Request
+from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.context import Context
 from medmost.systems.gosuslugi.events import StatusEvents, order_from_message_id
 from medmost.systems.gosuslugi.smev3 import Smev3Response
@@ -54,20 +54,20 @@ class SmevReplyConsumer:
         try:
             while not stop.is_set():
                 if await leader.leads():
-                    await self.look()
+                    await self.check()
                 with contextlib.suppress(TimeoutError):
                     await asyncio.wait_for(stop.wait(), POLL_SECONDS)
         finally:
             await self._events.close()
 
-    async def look(self) -> int:
+    async def check(self) -> int:
         """Process all pending replies and return their number.
 
         Each reply is acknowledged only after its transaction has committed.
         """
         processed = 0
         try:
-            while (reply := await self._events.next_answer()) is not None:
+            while (reply := await self._events.next_response()) is not None:
                 if await self._database.write(partial(apply_reply, context=self._context, answer=reply)):
                     self._notify()
                 await self._events.acknowledge(reply)
@@ -110,7 +110,7 @@ def apply_reply(tx: Transaction, context: Context, answer: Smev3Response) -> boo
             continue  # the event is already in the history, or it is being resent
         delivery.state, delivery.lease_until = DeliveryState.IN_FLIGHT, context.clock.now() + context.lease
         deliveries.save(tx, [delivery])
-        request = Request(
+        request = OutboundRequest(
             pair=pair,
             side=G,
             kind=KIND,

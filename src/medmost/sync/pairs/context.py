@@ -22,7 +22,7 @@ from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 from medmost.domain.values.maintenance_windows import Window
 from medmost.mapping.compiler import KindMapping, Reader
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.records import pairs
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
@@ -124,7 +124,7 @@ class Context:
 
     mappings: dict[str, KindMapping]  # operators can change mappings at runtime
     cipher: Cipher
-    clock: Clock = field(default_factory=Clock)
+    clock: StoreClock = field(default_factory=StoreClock)
     random: Random = field(default_factory=Random)  # for jitter and IDs; simulations set the seed
     writer: str = "main"  # name of this process's hash chain in the journal
     deadline: float = 20.0  # timeout of a single write in seconds; the lease is longer

@@ -25,7 +25,7 @@ MAX_CYCLE_LENGTH: Final = 50
 _Step = Callable[[UnitOfWork, PairRow, Side], PairRow | None]
 
 
-def must_make_way(work: UnitOfWork, row: PairRow, side: Side, sent: Sent, means: str | None) -> bool:
+def must_be_recreated(work: UnitOfWork, row: PairRow, side: Side, sent: Sent, means: str | None) -> bool:
     """Return whether a rejected update can succeed only by deleting the copy and creating it again."""
     kind = work.context.kind(row.pair.kind)
     replaceable = side is Side.GOSUSLUGI and side in kind.creates and kind.source is not side

@@ -15,7 +15,7 @@ from medmost.systems.adapter.definition.language import (
     Bulk,
     FindByKey,
     Method,
-    Request,
+    RequestTemplate,
     SystemFile,
 )
 from medmost.systems.adapter.paths import keys_at, path_reader, sign_reader
@@ -70,7 +70,7 @@ class Requests:
         self,
         operation: Operation,
         method: Method,
-        request: Request,
+        request: RequestTemplate,
         kind: str,
         ref: str | None,
         until: float,
@@ -129,9 +129,9 @@ class Requests:
         results = path_reader(words.answers)((await self._http.call(call)).object())
         if not isinstance(results, list) or len(results) != len(writes):
             raise invalid_response_error(self.side, _("the response has no result for some writes"))
-        return call, [self._one_of_many(words, item) for item in results]
+        return call, [self._bulk_item_response(words, item) for item in results]
 
-    def _one_of_many(self, config: Bulk, item: Any) -> SystemResponse:
+    def _bulk_item_response(self, config: Bulk, item: Any) -> SystemResponse:
         """Convert one item of a bulk response to the response of an individual write."""
         status = path_reader(config.status)(item)
         if not isinstance(status, int):

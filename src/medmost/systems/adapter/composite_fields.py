@@ -17,7 +17,7 @@ from medmost.systems.error_mapping import RemoteError, rejection_error
 from medmost.translation import gettext as _
 
 
-class MadeMembers:
+class CompositeFields:
     def __init__(self, side: Side, system: SystemFile) -> None:
         self._side = side
         self._times, self._signs = system.times, system.signs

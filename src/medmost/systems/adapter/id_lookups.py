@@ -13,7 +13,7 @@ from typing import Any
 from medmost.domain.record import Doc, Observation
 from medmost.domain.values import path_writer
 from medmost.systems.adapter.calls import Requests
-from medmost.systems.adapter.composite_fields import MadeMembers
+from medmost.systems.adapter.composite_fields import CompositeFields
 from medmost.systems.adapter.definition.language import NamedRecord
 from medmost.systems.adapter.paths import keys_at, path_reader
 from medmost.systems.adapter.record import ADDED, RecordForm
@@ -52,7 +52,7 @@ class NamedRecords:
         list_all: ListAll,
         read: ReadRecord,
         now: Callable[[], float],
-        made: MadeMembers,
+        made: CompositeFields,
     ) -> None:
         """Initialize the resolver. `now` is monotonic. `made` provides the composite fields."""
         self.kept = bool(words or made.names)

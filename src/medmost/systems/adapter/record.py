@@ -118,7 +118,7 @@ class RecordForm:
             author=self._author_of(row) if self._author is not None else "",
         )
 
-    def observation_if_whole(self, kind: str, record: Any) -> Observation | None:
+    def observation_if_valid(self, kind: str, record: Any) -> Observation | None:
         """Convert a payload to an observation, or return None if it is not a valid record."""
         try:
             return self.observation(kind, record)

@@ -14,7 +14,7 @@ from medmost.domain.errors import Refused, Stale
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.bulk import BulkWrites
 from medmost.systems.adapter.calls import Requests
-from medmost.systems.adapter.composite_fields import MadeMembers
+from medmost.systems.adapter.composite_fields import CompositeFields
 from medmost.systems.adapter.definition import language
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.id_lookups import NamedRecords
@@ -77,7 +77,7 @@ class DescribedSystem:
             partial(_pages(self._lists_with(references)).pages, cursor=None, chase=True),
             self._read_named,
             http.clock.monotonic,
-            MadeMembers(self.side, system),
+            CompositeFields(self.side, system),
         )
         self._references = self._named if self._named.kept else references
         self._lists = lists = self._lists_with(self._references)
@@ -259,7 +259,7 @@ class DescribedSystem:
             return Accepted()
         with after_write(self.side):
             record = self._requests.record_of(write.kind, response) if response.body else None
-            written = self._form.observation_if_whole(write.kind, record)
+            written = self._form.observation_if_valid(write.kind, record)
             # The response to a partial write is not expected to match the request.
             if written is None or not (
                 is_partial or written.doc is None or _contains_sent_members(written.doc, body)
@@ -282,7 +282,7 @@ class DescribedSystem:
         if response.status in config.missing:
             raise self._unknown()
         if self._system.record.deleted is not None and response.body:
-            record = self._form.observation_if_whole(kind, self._requests.record_of(kind, response))
+            record = self._form.observation_if_valid(kind, self._requests.record_of(kind, response))
             if record is not None and record.gone:
                 return record
         with after_write(self.side):
@@ -298,7 +298,7 @@ class DescribedSystem:
     # Webhooks and health
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
         """Parse a webhook record. Return None if it must be fetched, for example to resolve references."""
-        observation = self._form.observation_if_whole(kind, record)
+        observation = self._form.observation_if_valid(kind, record)
         return observation if observation is None or observation.gone or not self._references.kept else None
 
     async def subscribe(self, url: str, secret: str, collections: list[str]) -> None:
@@ -394,7 +394,7 @@ class DescribedSystem:
             record = (
                 self._requests.record_of(kind, response) if response is not None and response.body else None
             )
-            return self._form.observation_if_whole(kind, record) or self._form.gone(kind, ref, record)
+            return self._form.observation_if_valid(kind, record) or self._form.gone(kind, ref, record)
         gone = await self._lists.tombstones.of_record(kind, ref, until)
         if gone is None:
             raise invalid_response_error(self.side, _("a deleted record has no version"))

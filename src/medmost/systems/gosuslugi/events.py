@@ -100,9 +100,9 @@ class StatusEvents:
         message = _("СМЭВ rejected the message ID as stale: check the clock")
         raise Refused("MM-SMEV-REFUSED", message, said="StaleMessageId", reason=message.ru)
 
-    async def next_answer(self) -> Smev3Response | None:
+    async def next_response(self) -> Smev3Response | None:
         """Return the next response to an event from the portal or СМЭВ, or None if the queue is empty."""
-        return await self._exchange.next_answer(
+        return await self._exchange.next_response(
             EVENTS_NAMESPACE, RESPONSE_ELEMENT, datetime.fromtimestamp(self._now(), UTC)
         )
 

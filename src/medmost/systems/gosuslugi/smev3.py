@@ -75,7 +75,7 @@ class Smev3:
             raise Transient("MM-SMEV-LATER", text, retry_after=RETRY_DELAY_SECONDS, arrived=False)
         raise Refused("MM-SMEV-REFUSED", text, said=fault, reason=text.ru)
 
-    async def next_answer(self, namespace: str, element: str, now: datetime) -> Smev3Response | None:
+    async def next_response(self, namespace: str, element: str, now: datetime) -> Smev3Response | None:
         """Return the next response of a type, or None if the queue is empty.
 
         The same response is returned until it is acknowledged.

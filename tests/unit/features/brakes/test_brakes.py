@@ -358,35 +358,35 @@ async def test_changed_or_deleted_canary_triggers_a_global_stop(tmp_path: Path) 
     async with town(tmp_path) as here:
         (ref,) = await synced_policies(here, 1)
         guard = EnvironmentGuard(here.context, here.database, dict(here.systems), {E: Canary("policy", ref)})
-        await guard.look()
+        await guard.check()
         here.emias.goes_down()
-        await guard.look()
+        await guard.check()
         here.emias.comes_back()
-        await guard.look()
+        await guard.check()
         assert await active_stops(here) == []
         here.emias.edit("policy", ref, phone="+79160000001")
-        await guard.look()
-        await guard.look()
+        await guard.check()
+        await guard.check()
         assert await active_stops(here) == [("MM-BRAKE-CANARY", "emias", "", "canary:changed")]
         await release_all(here)
-        await guard.look()
+        await guard.check()
         assert await active_stops(here) == []
         here.emias.remove("policy", ref)
-        await guard.look()
+        await guard.check()
         assert await active_stops(here) == [("MM-BRAKE-CANARY", "emias", "", "canary:gone")]
 
 
 async def test_system_that_stops_reporting_its_environment_triggers_a_stop(tmp_path: Path) -> None:
     async with town(tmp_path) as here:
         guard = EnvironmentGuard(here.context, here.database, dict(here.systems), environment="stand")
-        await guard.look()
+        await guard.check()
         assert await active_stops(here) == []  # neither system has responded yet
         for system in here.systems.values():
             system.state = replace(system.state, last_ok="2026-11-23T10:00:00Z", environment="stand")
-        await guard.look()
+        await guard.check()
         assert await active_stops(here) == []
         here.emias.state = replace(here.emias.state, environment=None)
-        await guard.look()
+        await guard.check()
         assert [stop[0] for stop in await active_stops(here)] == ["MM-BRAKE-ENVIRONMENT"]
 
 

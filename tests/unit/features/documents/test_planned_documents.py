@@ -16,7 +16,7 @@ from support.memory.app import Town
 
 async def planned_counts(here: Town, dry_run: PlannedDocuments) -> tuple[int, int, list[int]]:
     await deliver(here)
-    await dry_run.look()
+    await dry_run.check()
     summary = await here.database.read(lambda tx: planned_documents(tx, "result"))
     assert summary is not None
     return summary.whole, summary.lacking, [problem.records for problem in summary.lacks]

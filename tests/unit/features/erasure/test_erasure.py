@@ -108,7 +108,7 @@ async def change_keys(here: Town) -> float:
     )
     kid = await here.database.read(lambda _: cipher.kid)
     await rotation.convert_all_indexes(here.database, cipher, lambda _: None, rests=lambda: False)
-    await rotation.seal_all_anew(here.database, cipher, lambda *_: None, rests=lambda: False)
+    await rotation.reencrypt_all(here.database, cipher, lambda *_: None, rests=lambda: False)
     assert await here.database.write(lambda tx: rotation.end(tx, cipher, kid, [cipher.outside], by))
     return by.at
 

@@ -400,7 +400,7 @@ async def test_indexes_are_converted_in_batches_and_stay_usable(
                 batches += 1
                 assert await here.database.read(lambda tx: snapshot(tx, cipher)) == before
             assert batches > 10
-            await rotation.seal_all_anew(here.database, cipher, lambda *_: None, rests=lambda: False)
+            await rotation.reencrypt_all(here.database, cipher, lambda *_: None, rests=lambda: False)
             end = partial(rotation.end, cipher=cipher, kid=kid, outside=[cipher.outside], by=by)
             assert await here.database.write(end)
             assert await here.database.read(lambda tx: snapshot(tx, cipher)) == before
@@ -409,13 +409,13 @@ async def test_indexes_are_converted_in_batches_and_stay_usable(
 
 async def test_rotation_yields_to_other_work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The rotation pauses if the engine runs in this process or if other processes share the database."""
-    pauses, seal_all_anew = list[bool](), rotation.seal_all_anew
+    pauses, reencrypt_all = list[bool](), rotation.reencrypt_all
 
     async def recording_reencrypt(*args: Any, rests: Callable[[], bool]) -> int:
         pauses.append(rests())
-        return await seal_all_anew(*args, rests=lambda: False)
+        return await reencrypt_all(*args, rests=lambda: False)
 
-    monkeypatch.setattr(rotation, "seal_all_anew", recording_reencrypt)
+    monkeypatch.setattr(rotation, "reencrypt_all", recording_reencrypt)
     systems = await populate(tmp_path)
     async with town(tmp_path, systems=systems) as here:
         for here.engine.running, here.database.shared in ((False, False), (True, False), (False, True)):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from medmost.domain.record import SYSTEM_NAMES
-from medmost.features.mappings.diff_text import changes_in_words, outcome_in_words
+from medmost.features.mappings.diff_text import describe_changes, describe_outcome
 from medmost.mapping import load_mappings
 from medmost.mapping.version import meaning
 from medmost.operations.results import RuleChange
@@ -18,11 +18,11 @@ def test_a_moved_field_is_told_by_its_title() -> None:
         RuleChange("valid_to", "emias.at", "validTo", "validUntil"),
         RuleChange("valid_to", "required", True, False),
     ]
-    assert changes_in_words(moved, POLICY, "ru") == [
+    assert describe_changes(moved, POLICY, "ru") == [
         "Действует до: ЕМИАС validTo → validUntil",
         "Действует до: обязательное да → нет",
     ]
-    assert changes_in_words(moved, POLICY, "en")[0].endswith("EMIAS validTo → validUntil")
+    assert describe_changes(moved, POLICY, "en")[0].endswith("EMIAS validTo → validUntil")
 
 
 def test_a_new_field_takes_one_line() -> None:
@@ -31,14 +31,14 @@ def test_a_new_field_takes_one_line() -> None:
         RuleChange("blood_group", "owner", None, "emias"),
         RuleChange("blood_group", "gosuslugi", None, {"at": "Группа крови", "as": "text"}),
     ]
-    assert changes_in_words(made, POLICY, "ru") == [
+    assert describe_changes(made, POLICY, "ru") == [
         "blood_group: новое поле (ЕМИАС bloodGroup, Госуслуги Группа крови)"
     ]
 
 
 def test_what_becomes_of_records_is_told_in_words() -> None:
-    assert outcome_in_words("carry gosuslugi phone", POLICY, "ru") == "Госуслуги, Телефон: будет передано"
-    assert outcome_in_words("create emias", POLICY, "en") == "EMIAS: will be created"
+    assert describe_outcome("carry gosuslugi phone", POLICY, "ru") == "Госуслуги, Телефон: будет передано"
+    assert describe_outcome("create emias", POLICY, "en") == "EMIAS: will be created"
 
 
 VISIT = load_mappings()["visit"].kind
@@ -85,7 +85,7 @@ VISIT = load_mappings()["visit"].kind
     ],
 )
 def test_every_word_of_the_language_is_told_in_words(change: RuleChange, words: str) -> None:
-    assert changes_in_words([change], VISIT, "ru") == [words]
+    assert describe_changes([change], VISIT, "ru") == [words]
 
 
 def test_each_word_has_a_name_for_people() -> None:
@@ -99,5 +99,5 @@ def test_each_word_has_a_name_for_people() -> None:
         *SYSTEM_NAMES,
     }
     assert {
-        word for word in known if word in changes_in_words([RuleChange("", word, 1, 2)], VISIT, "ru")[0]
+        word for word in known if word in describe_changes([RuleChange("", word, 1, 2)], VISIT, "ru")[0]
     } == set()

@@ -23,7 +23,7 @@ from support.console.server import Office, policy
 async def office(folder: Path, **settings: Any) -> AsyncIterator[Office]:
     """Yield a test console after the startup steps that load amendments and check mapping versions."""
     async with console_office.office(folder, **settings) as here:
-        await here.app.amended.look()
+        await here.app.amended.check()
         await check_mapping_versions(here.town.context, here.town.database)
         yield here
 

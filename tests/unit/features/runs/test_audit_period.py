@@ -9,21 +9,21 @@ import orjson
 
 from medmost.features.runs.audit.period import compared_periods
 from medmost.features.runs.audit.period_report import write_period
-from medmost.features.runs.audit.report import bars, in_words, line, write_report
+from medmost.features.runs.audit.report import bars, describe_repair, line, write_report
 from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
-from medmost.features.runs.store import Run
+from medmost.features.runs.store import RunRow
 from medmost.mapping import load_mappings
 
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
 
 
-def audit_run(id_: int, kind: str, level: int, **findings: int) -> Run:
+def audit_run(id_: int, kind: str, level: int, **findings: int) -> RunRow:
     report = AuditReport(started="", kinds={kind: KindCounts(level=level)})
     for finding_type, count in findings.items():
         for _ in range(count):
             # `finding_type` is always a valid `What` value.
             report.find(Finding(kind=kind, what=finding_type, refs={}))  # type: ignore[arg-type]
-    return Run(id=id_, what="audit", state="done", summary=report.summary(), finished_at=id_ * 86400.0)
+    return RunRow(id=id_, what="audit", state="done", summary=report.summary(), finished_at=id_ * 86400.0)
 
 
 def test_period_is_compared_with_the_previous_period(tmp_path: Path) -> None:
@@ -67,8 +67,8 @@ def test_report_draws_shares_and_trend(tmp_path: Path) -> None:
 
 def test_repair_plan_is_rendered_as_readable_text() -> None:
     assert (
-        in_words("gosuslugi put phone; emias create", KINDS["policy"], "ru")
+        describe_repair("gosuslugi put phone; emias create", KINDS["policy"], "ru")
         == "Госуслуги: записать Телефон; ЕМИАС: создать"
     )
-    assert in_words("person conflict", KINDS["policy"], "en") == "an operator decides: conflict"
-    assert in_words("", KINDS["policy"], "ru") == ""
+    assert describe_repair("person conflict", KINDS["policy"], "en") == "an operator decides: conflict"
+    assert describe_repair("", KINDS["policy"], "ru") == ""

@@ -28,8 +28,8 @@ def tx() -> Iterator[sqlite3.Connection]:
 
 
 def test_runs_are_taken_in_request_order(tx: sqlite3.Connection) -> None:
-    first = runs.ask(tx, "audit", "anna", {"kind": "policy"}, 10.0)
-    runs.ask(tx, "audit", "boris", {}, 11.0)
+    first = runs.enqueue(tx, "audit", "anna", {"kind": "policy"}, 10.0)
+    runs.enqueue(tx, "audit", "boris", {}, 11.0)
     run = runs.claim(tx, "audit", 12.0)
     assert run is not None
     assert (run.id, run.actor, run.wish, run.state) == (first, "anna", {"kind": "policy"}, "running")
@@ -41,7 +41,7 @@ def test_run_without_progress_is_marked_lost(tx: sqlite3.Connection) -> None:
     runs.save_progress(tx, id_, runs.Progress(steps={"policy emias": [5, None]}), 100.0)
     assert runs.mark_stalled_lost(tx, 100.0 + runs.LOST_AFTER_SECONDS - 1) == 0
     assert runs.mark_stalled_lost(tx, 100.0 + runs.LOST_AFTER_SECONDS + 1) == 1
-    run = runs.one(tx, id_)
+    run = runs.by_id(tx, id_)
     assert run is not None
     assert (run.state, run.progress.steps) == ("lost", {"policy emias": [5, None]})
 
@@ -73,7 +73,7 @@ def test_schedule_requests_one_audit_per_window(tx: sqlite3.Connection) -> None:
     assert run_id is not None
     assert schedule_audit(tx, settings, night + HOUR) is None
     assert schedule_audit(tx, settings, night + 24 * HOUR) is not None
-    run = runs.one(tx, run_id)
+    run = runs.by_id(tx, run_id)
     assert run is not None
     assert (run.actor, run.wish, run.state) == ("schedule", {"repair": True, "scope": "nightly"}, "asked")
     assert schedule_audit(tx, Audit(at=""), night + 48 * HOUR) is None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.mapping.drift.classify import look_at_types
+from medmost.mapping.drift.classify import classify_types
 from medmost.mapping.drift.profile import Profile, places
 
 
@@ -15,8 +15,8 @@ def test_allowed_text_in_numeric_field_is_not_drift() -> None:
     profile.settle()
     profile.shape.sample(places(rule.sample.emias))
     doc = {**rule.sample.emias, "doseNumber": "V1"}
-    assert look_at_types(rule, Side.EMIAS, profile.shape, doc, places(doc)) == []
+    assert classify_types(rule, Side.EMIAS, profile.shape, doc, places(doc)) == []
     doc = {**rule.sample.emias, "doseNumber": True}
-    assert [finding.risk for finding in look_at_types(rule, Side.EMIAS, profile.shape, doc, places(doc))] == [
-        "breaking"
-    ]
+    assert [
+        finding.risk for finding in classify_types(rule, Side.EMIAS, profile.shape, doc, places(doc))
+    ] == ["breaking"]

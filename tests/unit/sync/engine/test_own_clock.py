@@ -75,7 +75,7 @@ async def test_clock_set_back_while_stopped_extends_no_wait(tmp_path: Path, wrot
             )
             await here.engine.pollers[Side.EMIAS].poll_once("policy")
     async with town(tmp_path, clock=clock, systems=here.systems) as restarted:
-        await clock_monitor(restarted).look()
+        await clock_monitor(restarted).check()
         assert (await restarted.database.read(deliveries.next_wake) or 0.0) - clock.at <= wait
 
 
@@ -86,13 +86,13 @@ async def test_write_accepted_after_clock_change_is_not_retried_early(
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         monitor = clock_monitor(here)
-        await monitor.look()
+        await monitor.check()
         await changed_at_emias(here)
         for step in steps:
             clock.at += step
         here.gosuslugi.answers_later()
         await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
-        await monitor.look()
+        await monitor.check()
         assert await seconds_until_due(here) == pytest.approx(Accepted().patience)
 
 
@@ -103,17 +103,17 @@ async def test_repeated_clock_changes_do_not_extend_accepted_write_timeout(
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         monitor = clock_monitor(here)
-        await monitor.look()
+        await monitor.check()
         await changed_at_emias(here)
         here.gosuslugi.answers_later()
         await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         for _ in range(2):
             clock.at -= HOUR
-            await monitor.look()
+            await monitor.check()
             assert await seconds_until_due(here) == pytest.approx(Accepted().patience, abs=1.0)
         clock.at -= HOUR if restarts else 0.0
     async with town(tmp_path, clock=clock, systems=here.systems) as restarted:
-        await clock_monitor(restarted).look()
+        await clock_monitor(restarted).check()
         assert await seconds_until_due(restarted) == pytest.approx(Accepted().patience, abs=1.0)
 
 
@@ -121,13 +121,13 @@ async def test_clock_set_forward_and_back_leaves_wait_unchanged(tmp_path: Path) 
     clock = HandClock()
     async with town(tmp_path, clock=clock) as here:
         monitor = clock_monitor(here)
-        await monitor.look()
+        await monitor.check()
         await changed_at_emias(here)
         here.gosuslugi.answers_later()
         await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         for step in (1800.0, -1800.0):
             clock.at += step
-            await monitor.look()
+            await monitor.check()
         assert await seconds_until_due(here) == pytest.approx(Accepted().patience)
 
 

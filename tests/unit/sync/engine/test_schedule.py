@@ -21,7 +21,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.domain.values.maintenance_windows import Window, parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store import leader
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.history import events
 from medmost.store.leader import LEASE_SECONDS, Leader
 from medmost.store.records import deliveries
@@ -34,7 +34,7 @@ from support.memory.app import Town, mappings, town
 G, E = Side.GOSUSLUGI, Side.EMIAS
 
 
-class HandClock(Clock):
+class HandClock(StoreClock):
     def __init__(self, at: float = 1_795_000_000.0) -> None:
         self.at = at
 
@@ -296,16 +296,16 @@ async def test_stale_data_is_reported_once(tmp_path: Path) -> None:
         reachable_since: dict[Side, float | None] = dict.fromkeys(BOTH, clock.at)
         await here.engine.poll_once()
         clock.at += fresh.limit
-        await fresh.look(reachable_since)
+        await fresh.check(reachable_since)
         assert not fresh.stale
         await here.engine.poll_once(["policy"])
         clock.at += 10
         for _ in range(2):
-            await fresh.look(reachable_since)
+            await fresh.check(reachable_since)
         assert len(fresh.stale) == 2 * (len(here.context.mappings) - 1)
         assert await told(here, "stale") == len(fresh.stale)
         await here.engine.poll_once()
-        await fresh.look(reachable_since)
+        await fresh.check(reachable_since)
         assert (fresh.stale, await told(here, "stale-ok")) == (set(), 30)
 
 
@@ -318,7 +318,7 @@ async def test_unavailable_system_is_not_reported_as_stale(tmp_path: Path) -> No
     async with town(tmp_path, clock=clock) as here:
         fresh = Freshness(here.context, here.database, PollInterval())
         clock.at += 10_000
-        await fresh.look({G: None, E: clock.at - 60})
+        await fresh.check({G: None, E: clock.at - 60})
         assert not fresh.stale
 
 

@@ -21,7 +21,7 @@ from medmost.metrics import Metrics
 from medmost.server.http import serve
 from medmost.server.jobs import jobs
 from medmost.server.run import operating
-from medmost.server.worker import ask_both, work
+from medmost.server.worker import probe_systems, work
 from medmost.server.worker_metrics import serve_console, serve_metrics
 from medmost.store.history.throughput import Throughput
 from medmost.sync.engine.roles import ALL, ROLES, parse
@@ -117,7 +117,7 @@ async def test_standalone_console_detects_outage(tmp_path: Path) -> None:
     async with office(tmp_path) as here:
         here.town.emias.goes_down()
         stop = asyncio.Event()
-        probing = asyncio.create_task(ask_both(here.app, stop))
+        probing = asyncio.create_task(probe_systems(here.app, stop))
         async with asyncio.timeout(20):
             while here.town.engine.reachable[Side.EMIAS]:
                 await asyncio.sleep(0.02)

@@ -28,7 +28,7 @@ from medmost.sync.guards.held_releases import TASKS_SETTING, Task
 from medmost.sync.inbound.ingest import CITIZEN_REQUEST, ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
-from medmost.sync.outbound.send import Outcome, Request
+from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.stepped_systems import Behavior
@@ -61,7 +61,7 @@ def visits(bench: Bench, number: int, patient: str = NUMBER) -> None:
     bench.sees_all("visit")
 
 
-def claims(bench: Bench, **more: Any) -> list[Request]:
+def claims(bench: Bench, **more: Any) -> list[OutboundRequest]:
     limit = more.pop("limit", 5)
     return bench.database.write_sync(lambda tx: claim(tx, bench.context, E, limit, **more)).requests
 

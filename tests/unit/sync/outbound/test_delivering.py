@@ -15,7 +15,7 @@ from medmost.domain.states import SendResult
 from medmost.sync.outbound.broker_consumer import ClaimFilter
 from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed
 from medmost.sync.outbound.deliver import Deliverer
-from medmost.sync.outbound.send import Outcome, Request
+from medmost.sync.outbound.send import OutboundRequest, Outcome
 from support.memory.app import mappings
 from unit.sync.outbound.test_sending import Scripted, request
 
@@ -93,7 +93,7 @@ def make_deliverer(
     )
 
 
-def put_request(pair: int = 1, **more: Any) -> Request:
+def put_request(pair: int = 1, **more: Any) -> OutboundRequest:
     return request("put", pair=pair, lease_until=1e12, **more)
 
 

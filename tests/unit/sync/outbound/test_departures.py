@@ -10,15 +10,15 @@ from medmost.domain.bulkheads import PREFETCH_PER_SLOT, SLOW_RESPONSE_SECONDS
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.store.records import deliveries
-from medmost.sync.outbound.send import Request
+from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.outbound.send_slots import SendSlots
 from support.memory.app import HandClock, town
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
 
 
-def put_request(pair: int, kind: str = "policy", patient: bytes | None = None) -> Request:
-    return Request(
+def put_request(pair: int, kind: str = "policy", patient: bytes | None = None) -> OutboundRequest:
+    return OutboundRequest(
         pair=pair, side=Side.EMIAS, kind=kind, token=pair * 10, lease_until=60.0, op="put", ref=str(pair),
         doc={},
         base={}, expected=1, key="", origin=None, natural=None, again=False, only_look=False, repeat=False,

@@ -12,7 +12,7 @@ from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
 from medmost.domain.wait_reasons import WaitReason
 from medmost.sync.outbound.schema_check import SchemaCheck
-from medmost.sync.outbound.send import FATAL_RETRY_SECONDS, MatchType, Outcome, Request, send
+from medmost.sync.outbound.send import FATAL_RETRY_SECONDS, MatchType, OutboundRequest, Outcome, send
 from medmost.sync.pairs.unit_of_work import set_correlation
 from medmost.systems.contract import Accepted, Unready
 from medmost.systems.http.limits import PURPOSE
@@ -68,18 +68,20 @@ class Scripted:
         return response
 
 
-def request(op: str, **more: Any) -> Request:
+def request(op: str, **more: Any) -> OutboundRequest:
     usual: dict[str, Any] = {
         "pair": 1, "side": Side.EMIAS, "kind": "policy", "token": 1, "lease_until": STARTED + LEASE, "op": op,
         "ref": None if op == "create" else "r1", "doc": {"a": 2}, "base": None, "expected": 2, "key": "k",
         "origin": OURS, "natural": {"number": 1} if op == "create" else None, "again": False,
         "only_look": False, "repeat": False, "ended": False, "correlation": "", "first_at": 0.0,
     }  # fmt: skip
-    return Request(**usual | more)
+    return OutboundRequest(**usual | more)
 
 
-async def send_request(system: Scripted, flight: Request, whose: MatchType = "ours", **more: Any) -> Outcome:
-    async def related(_flight: Request, found: Observation) -> MatchType:
+async def send_request(
+    system: Scripted, flight: OutboundRequest, whose: MatchType = "ours", **more: Any
+) -> Outcome:
+    async def related(_flight: OutboundRequest, found: Observation) -> MatchType:
         return "stranger" if found.origin == THEIRS else whose
 
     return await send(flight, system, related, lambda: system.now, **more)  # type: ignore[arg-type]  # partial stub

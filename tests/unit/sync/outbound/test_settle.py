@@ -23,7 +23,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
-from medmost.sync.outbound.send import Outcome, Request
+from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.waits import pending_parent
@@ -39,19 +39,19 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
     item.close()
 
 
-def created(bench: Bench) -> Request:
+def created(bench: Bench) -> OutboundRequest:
     """Enter a policy in Gosuslugi and return its create request, claimed but not sent."""
     bench.enter(G)
     bench.sees()
     return claimed(bench)
 
 
-def claimed(bench: Bench) -> Request:
+def claimed(bench: Bench) -> OutboundRequest:
     (flight,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
     return flight
 
 
-def apply_result(bench: Bench, flight: Request, what: SendResult, **more: Any) -> None:
+def apply_result(bench: Bench, flight: OutboundRequest, what: SendResult, **more: Any) -> None:
     outcome = Outcome(flight=flight, what=what, **more)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
@@ -72,7 +72,7 @@ def not_before(bench: Bench) -> float:
     return float(bench.database.read_sync(lambda tx: tx.execute(query).fetchone()[0]))
 
 
-def response(bench: Bench, flight: Request, ref: str = "made") -> Observation:
+def response(bench: Bench, flight: OutboundRequest, ref: str = "made") -> Observation:
     """Return the EMIAS observation of the record that this request created."""
     return Observation(side=E, kind="policy", ref=ref, version=1, doc=flight.doc, origin=flight.origin)
 
@@ -255,7 +255,7 @@ def test_response_for_erased_pair_is_ingested_as_new_record(bench: Bench) -> Non
 
 
 # ---------------------------------------------------------------- response content
-def changed(bench: Bench, **document: Any) -> tuple[Request, Observation]:
+def changed(bench: Bench, **document: Any) -> tuple[OutboundRequest, Observation]:
     """Return a claimed phone number update for EMIAS and a response that contains it."""
     g, e = bench.level()
     bench.edit(G, g, "phone", "+7(910)1111111")
@@ -331,7 +331,7 @@ def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **more: Any
     return Observation(side=side, kind="visit", ref=ref, version=1, doc=doc)
 
 
-def booked(bench: Bench) -> Request:
+def booked(bench: Bench) -> OutboundRequest:
     """Return the create request for a visit booked in Gosuslugi."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "a"))
@@ -390,7 +390,7 @@ def test_response_for_another_organization_is_only_retried(bench: Bench) -> None
     doc = mappings["organization"].write(E, clinic, None)
     bench.hears(Observation(side=E, kind="organization", ref="o", version=1, doc=doc))
 
-    def begin(tx: Any) -> Request:
+    def begin(tx: Any) -> OutboundRequest:
         stages.set_stage(tx, "organization", "full")
         cursors.start_cycle(tx, "gosuslugi", "organization", 1.0)
         cursors.finish_cycle(tx, "gosuslugi", "organization", 1.0)
@@ -410,7 +410,7 @@ def test_two_created_records_require_review(bench: Bench) -> None:
     assert bench.row.pair.hold == Hold.SURPLUS
 
 
-def entered_there(bench: Bench, *, deleted: bool) -> Request:
+def entered_there(bench: Bench, *, deleted: bool) -> OutboundRequest:
     """Enter the record in EMIAS while the create is in flight, and optionally delete it again."""
     flight = created(bench)
     entered = msgspec.structs.replace(response(bench, flight, "theirs"), origin=None)

@@ -17,7 +17,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
-from medmost.sync.outbound.send import Outcome, Request
+from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.stepped_systems import Behavior
 from simulation.stepped_users import UNLINKED_PATIENT
@@ -42,16 +42,16 @@ def visit(bench: Bench, side: Side, ref: str, version: int = 1, **fields: Any) -
     return Observation(side=side, kind="visit", ref=ref, version=version, doc=doc)
 
 
-def claimed(bench: Bench, side: Side) -> list[Request]:
+def claimed(bench: Bench, side: Side) -> list[OutboundRequest]:
     return bench.database.write_sync(lambda tx: claim(tx, bench.context, side, 5)).requests
 
 
-def reject(bench: Bench, flight: Request, error: Refused = TAKEN) -> None:
+def reject(bench: Bench, flight: OutboundRequest, error: Refused = TAKEN) -> None:
     outcome = Outcome(flight=flight, what=SendResult.REFUSED, error=error)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
-def confirm(bench: Bench, flight: Request, ref: str = "made") -> None:
+def confirm(bench: Bench, flight: OutboundRequest, ref: str = "made") -> None:
     seen = Observation(
         side=flight.side,
         kind="visit",
@@ -70,7 +70,7 @@ def deliveries(bench: Bench, pair: int = 2) -> list[tuple[str, str, int]]:
 
 
 # ---------------------------------------------------------------- contested times
-def contested(bench: Bench, patient: str = OTHER) -> Request:
+def contested(bench: Bench, patient: str = OTHER) -> OutboundRequest:
     """Give pair 1 the slot in Gosuslugi and return the create request of pair 2 for the same slot."""
     bench.sees_all("visit")
     bench.hears(visit(bench, G, "h", policy_number=patient))

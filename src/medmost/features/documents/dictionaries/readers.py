@@ -51,7 +51,7 @@ def read_dictionaries(paths: Iterable[Path]) -> list[Dictionary]:
             cause.
     """
     files = [file for path in paths for file in _files(path)]
-    responses = _Answers()
+    responses = _ResponseCollector()
     found = []
     for file in files:
         if file.suffix.lower() == ".json":
@@ -105,7 +105,7 @@ def _json(file: Path) -> Any:
 
 
 # ---------------------------------------------------------------- registry responses
-class _Answers:
+class _ResponseCollector:
     """A collector of registry responses. A passport and its data may be in one file or in several."""
 
     def __init__(self) -> None:
@@ -121,7 +121,9 @@ class _Answers:
             parts = [body["passport"], body.get("data")]
         elif isinstance(body, list):
             parts = (
-                body if body and all(isinstance(item, dict) and _is_answer(item) for item in body) else [body]
+                body
+                if body and all(isinstance(item, dict) and _is_response(item) for item in body)
+                else [body]
             )
         known = ""
         for part in parts:
@@ -131,7 +133,7 @@ class _Answers:
         """Store one response and return its dictionary's OID. `known` is the last OID found in this file."""
         if isinstance(part, list):
             part = {"list": part}
-        if not isinstance(part, dict) or not _is_answer(part):
+        if not isinstance(part, dict) or not _is_response(part):
             raise _wrong(file, _("this is neither a registry response (passport or data) nor a dictionary"))
         if str(part.get("result", "OK")).upper() != "OK":
             message = str(part.get("resultText") or part.get("message") or part["result"])[:200]
@@ -150,7 +152,7 @@ class _Answers:
             self._passports[oid] = file, part
         elif oid:
             before = self._rows[oid][1] if oid in self._rows else []
-            self._rows[oid] = file, before + rows, _whole(part.get("total"))
+            self._rows[oid] = file, before + rows, _integer(part.get("total"))
         else:
             self._nameless.append((file, part))
         return oid
@@ -168,7 +170,7 @@ class _Answers:
                 )
             (oid,) = self._passports
             before = self._rows[oid][1] if oid in self._rows else []
-            self._rows[oid] = file, before + (_rows_of(part) or []), _whole(part.get("total"))
+            self._rows[oid] = file, before + (_rows_of(part) or []), _integer(part.get("total"))
         for oid, (file, *__) in self._rows.items():
             if oid not in self._passports:
                 raise _wrong(
@@ -177,13 +179,13 @@ class _Answers:
                         oid=oid
                     ),
                 )
-        return [self._whole_one(oid, *found) for oid, found in self._passports.items()]
+        return [self._combined(oid, *found) for oid, found in self._passports.items()]
 
-    def _whole_one(self, oid: str, file: Path, passport: dict[str, Any]) -> Dictionary:
+    def _combined(self, oid: str, file: Path, passport: dict[str, Any]) -> Dictionary:
         if oid not in self._rows:
             raise _wrong(file, _("the data of the dictionary {oid} is missing").format(oid=oid))
         source, rows, total = self._rows[oid]
-        expected = max(total, _whole(passport.get("rowsCount")))
+        expected = max(total, _integer(passport.get("rowsCount")))
         if len(rows) < expected:
             raise _wrong(
                 source,
@@ -209,7 +211,7 @@ class _Answers:
         )
 
 
-def _is_answer(part: dict[str, Any]) -> bool:
+def _is_response(part: dict[str, Any]) -> bool:
     return "result" in part or _rows_of(part) is not None or ("version" in part and bool(_oid_of(part)))
 
 
@@ -233,7 +235,7 @@ def _oid_in(file: Path) -> str:
     return named["oid"] if named else ""
 
 
-def _whole(value: Any) -> int:
+def _integer(value: Any) -> int:
     return int(value) if str(value).isdecimal() else 0
 
 
@@ -275,7 +277,7 @@ def _from_table(file: Path) -> Dictionary:
     code = Dictionary(oid, "", "", columns, []).code_index
     rows = [_row(file, table, line, columns, code) for table in tables for line in table.lines]
     _restore_integers(rows, columns)
-    if len(rows) != (expected := _whole(metadata.get("rows"))) and expected:
+    if len(rows) != (expected := _integer(metadata.get("rows"))) and expected:
         raise _wrong(
             file,
             _("found {count} rows, but {index} specifies {expected}").format(

@@ -24,7 +24,7 @@ from medmost.store.database import Database
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.results import apply_results
-from medmost.sync.outbound.send import Outcome, Request
+from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import Unready
 from medmost.systems.soap.envelope import (
@@ -198,7 +198,7 @@ def complete_write(
     elif delivery.state is not DeliveryState.IN_FLIGHT:
         delivery.state, delivery.lease_until = DeliveryState.IN_FLIGHT, context.clock.now() + context.lease
         deliveries.save(tx, [delivery])
-    request = Request(
+    request = OutboundRequest(
         pair=document.pair,
         side=G,
         kind=document.kind,

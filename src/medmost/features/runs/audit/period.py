@@ -7,10 +7,12 @@ from typing import Any, get_args
 
 from medmost.features.runs.audit.schemas import What
 from medmost.features.runs.schemas import Period
-from medmost.features.runs.store import Run
+from medmost.features.runs.store import RunRow
 
 
-def compared_periods(previous_runs: Sequence[Run], current_runs: Sequence[Run]) -> tuple[Period, Period]:
+def compared_periods(
+    previous_runs: Sequence[RunRow], current_runs: Sequence[RunRow]
+) -> tuple[Period, Period]:
     """Summarize both periods with the same keys. A kind or problem type that is missing from one is 0."""
     previous, current = summarize_period(previous_runs), summarize_period(current_runs)
     for name in ("by_what", "by_kind"):
@@ -20,7 +22,7 @@ def compared_periods(previous_runs: Sequence[Run], current_runs: Sequence[Run]) 
     return previous, current
 
 
-def summarize_period(runs: Sequence[Run]) -> Period:
+def summarize_period(runs: Sequence[RunRow]) -> Period:
     """Aggregate the summaries of these audits."""
     summaries = [run.summary for run in runs if "objects" in run.summary]
     period, shares = Period(audits=len(summaries)), []

@@ -19,7 +19,7 @@ from medmost.domain.kinds import Kind
 from medmost.features.runs.audit.period import in_sync_share
 from medmost.features.runs.audit.report_text import LABELS, Labels, Lang, word
 from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
-from medmost.features.runs.store import Run
+from medmost.features.runs.store import RunRow
 from medmost.files.access import reason
 from medmost.files.reports import Sheet, page, workbook
 from medmost.translation import gettext as _
@@ -49,7 +49,11 @@ def check_target(path: Path) -> Path:
 
 
 def write_report(
-    report: AuditReport, path: Path, kinds: Mapping[str, Kind], lang: Lang = "ru", trend: Sequence[Run] = ()
+    report: AuditReport,
+    path: Path,
+    kinds: Mapping[str, Kind],
+    lang: Lang = "ru",
+    trend: Sequence[RunRow] = (),
 ) -> None:
     """Write the report to `path`. `trend` contains the recent audits, oldest first.
 
@@ -60,7 +64,11 @@ def write_report(
 
 
 def report_file(
-    report: AuditReport, suffix: str, kinds: Mapping[str, Kind], lang: Lang = "ru", trend: Sequence[Run] = ()
+    report: AuditReport,
+    suffix: str,
+    kinds: Mapping[str, Kind],
+    lang: Lang = "ru",
+    trend: Sequence[RunRow] = (),
 ) -> bytes:
     """Return the contents of a report file. `suffix` must be one of `SUFFIXES`."""
     titles, sheets = _titles(kinds, lang), _sheets(report, kinds, lang)
@@ -176,7 +184,7 @@ def finding_rows(findings: list[Finding], kinds: Mapping[str, Kind], lang: Lang)
             ", ".join(kinds[finding.kind].title_of(name, lang) for name in finding.fields),
             _format_refs(finding, "gosuslugi"),
             _format_refs(finding, "emias"),
-            in_words(finding.plan, kinds[finding.kind], lang),
+            describe_repair(finding.plan, kinds[finding.kind], lang),
         ]
         for finding in findings
     ]
@@ -220,7 +228,7 @@ def _record_count_rows(report: AuditReport, titles: Mapping[str, str], lang: Lan
     ]
 
 
-def in_words(plan: str, kind: Kind, lang: Lang) -> str:
+def describe_repair(plan: str, kind: Kind, lang: Lang) -> str:
     """Return a localized description of a planned repair (see `audit.repair.plan`)."""
     parts = []
     for part in filter(None, plan.split("; ")):
@@ -272,7 +280,7 @@ def bars(report: AuditReport) -> list[Bar]:
     return result
 
 
-def line(runs: Sequence[Run]) -> Line | None:
+def line(runs: Sequence[RunRow]) -> Line | None:
     """Return the trend chart, or None if there are fewer than two audits to plot."""
     completed = [run for run in runs if run.state == "done" and in_sync_share(run.summary) is not None]
     if len(completed) < 2:
@@ -295,5 +303,5 @@ def _points(heights: Sequence[float]) -> str:
     return " ".join(f"{index * step:.1f},{HEIGHT * (1 - height):.1f}" for index, height in enumerate(heights))
 
 
-def _format_date(run: Run) -> str:
+def _format_date(run: RunRow) -> str:
     return datetime.fromtimestamp(run.finished_at or 0, UTC).strftime("%d.%m.%Y")

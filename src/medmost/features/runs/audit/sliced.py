@@ -129,7 +129,7 @@ def _resume(tx: Transaction, run_id: int, now: float) -> float | None:
 
     Return the time at which that audit started, or None if there is nothing to resume.
     """
-    current, started_at = runs.one(tx, run_id), None
+    current, started_at = runs.by_id(tx, run_id), None
     assert current is not None
     for previous in runs.newest(tx, "audit", before=run_id, limit=1):
         if (

@@ -110,7 +110,7 @@ async def _run_plan(app: App, kinds: list[str], request: Migrate, progress: Prog
     return result
 
 
-def _find_interrupted(tx: Transaction, kind: str | None) -> runs.Run | None:
+def _find_interrupted(tx: Transaction, kind: str | None) -> runs.RunRow | None:
     """Return the latest migration if it covers the same kinds and did not complete, or None."""
     latest = next(iter(runs.newest(tx, "migration", limit=1)), None)
     same_kinds = latest is not None and latest.wish.get("kind") == kind

@@ -11,7 +11,7 @@ from typing import Final
 from medmost.domain.errors import Fatal, MedmostError, Transient, Unusable
 from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.store import Selection, Slice
-from medmost.store.clock import Clock
+from medmost.store.clock import StoreClock
 from medmost.store.database import Database
 from medmost.store.leader import LEASE_SECONDS, RENEW_INTERVAL_SECONDS
 
@@ -21,7 +21,7 @@ WAIT_SECONDS: Final = 0.5
 """The interval at which a run checks the slices that other workers hold."""
 
 
-async def execute_next(database: Database, clock: Clock, selection: Selection, execute: Execute) -> bool:
+async def execute_next(database: Database, clock: StoreClock, selection: Selection, execute: Execute) -> bool:
     """Claim and execute one slice, and store its result or error. Return False if none is available."""
     claimed = await database.write(lambda tx: slices.claim(tx, selection, clock.now()))
     if claimed is None:
@@ -44,7 +44,7 @@ async def execute_next(database: Database, clock: Clock, selection: Selection, e
     return True
 
 
-async def _renew(database: Database, clock: Clock, claimed: Slice) -> None:
+async def _renew(database: Database, clock: StoreClock, claimed: Slice) -> None:
     while True:
         await asyncio.sleep(RENEW_INTERVAL_SECONDS)
         if not await database.write(lambda tx: slices.renew(tx, claimed, clock.now() + LEASE_SECONDS)):
@@ -53,7 +53,7 @@ async def _renew(database: Database, clock: Clock, claimed: Slice) -> None:
 
 async def execute_all(
     database: Database,
-    clock: Clock,
+    clock: StoreClock,
     selection: Selection,
     execute: Execute,
     on_progress: Callable[[], Awaitable[object]],

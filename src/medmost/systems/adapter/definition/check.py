@@ -13,7 +13,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values import paths
 from medmost.files.validation import suggest_spelling
 from medmost.files.yaml_source import YamlSource
-from medmost.systems.adapter.definition.language import ROOT_PATH, Request, SystemFile
+from medmost.systems.adapter.definition.language import ROOT_PATH, RequestTemplate, SystemFile
 from medmost.systems.adapter.templates import names_in, names_in_body
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -111,7 +111,7 @@ class _Validator:
         """Yield every string that the schema annotates as `what`, with its path in the file."""
         return _texts(self._system, _types_of(SystemFile), "$", what)
 
-    def _requests(self) -> Iterator[tuple[str, Request]]:
+    def _requests(self) -> Iterator[tuple[str, RequestTemplate]]:
         system = self._system
         yield from (("read", system.read), ("create", system.create), ("change", system.change))
         yield "delete", system.delete

@@ -147,7 +147,7 @@ class Pages(FileSection, frozen=True):
     first: Literal[0, 1] = 0  # the index of the first page or row
 
 
-class ListWords(FileSection, frozen=True):
+class ListRequest(FileSection, frozen=True):
     ask: Body
     items: FieldPath  # ROOT_PATH if the response body is the list
     pages: Pages
@@ -177,7 +177,7 @@ class Tombstones(FileSection, frozen=True):
     next: FieldPath | None = None
 
 
-class Request(FileSection, frozen=True, dict=True):
+class RequestTemplate(FileSection, frozen=True, dict=True):
     method: Method | None = None
     at: Address | None = None
     ask: dict[str, NonEmptyString] = {}  # query parameters
@@ -185,7 +185,7 @@ class Request(FileSection, frozen=True, dict=True):
     body: Body | None = None  # `{record}` is the record
 
 
-class Read(Request, frozen=True):
+class Read(RequestTemplate, frozen=True):
     missing: tuple[Entry, ...] = (404,)  # the ID is unknown, which is never treated as a deletion
     gone: tuple[Entry, ...] = ()  # the record was deleted
 
@@ -203,7 +203,7 @@ class SignedDocument(Read, frozen=True):
     organization: FieldPath = "signatures.organization"
 
 
-class Write(Request, frozen=True):
+class Write(RequestTemplate, frozen=True):
     later: tuple[int, ...] = ()  # accepted; a later polling cycle reports the result
     missing: tuple[Entry, ...] = ()
     guard: Literal["read"] | None = None  # the system has no preconditions, so read before writing
@@ -270,7 +270,7 @@ class Find(FileSection, frozen=True):
     key: FindByKey | None = None
 
 
-class AnswerWords(FileSection, frozen=True):
+class ResponseEnvelope(FileSection, frozen=True):
     """The path of the record in a response, and the conditions that identify an error with status 200."""
 
     record: FieldPath | None = None
@@ -362,7 +362,7 @@ class SystemFile(FileSection, frozen=True):
     login: Login
     records: Address
     record: Record
-    list: ListWords
+    list: ListRequest
     change: Change
     delete: Write
     create: Create = Create()
@@ -374,7 +374,7 @@ class SystemFile(FileSection, frozen=True):
     bulk: Bulk | None = None
     headers: dict[str, NonEmptyString] = {}
     accepts: NonEmptyString = "application/json"
-    answer: AnswerWords = AnswerWords()
+    answer: ResponseEnvelope = ResponseEnvelope()
     collections: dict[str, NonEmptyString] | None = (
         None  # the supported kinds; defaults to all, with default names
     )
@@ -415,7 +415,7 @@ class ClassFile(FileSection, frozen=True):
             environment=self.environment,
             login=Login(by="none"),
             records="/{collection}",
-            list=ListWords(ask={}, items=ROOT_PATH, pages=Pages(by="border")),
+            list=ListRequest(ask={}, items=ROOT_PATH, pages=Pages(by="border")),
             create=Create(),
             change=Change(),
             delete=Write(),
